@@ -124,11 +124,11 @@ struct PlacementTests {
             let asked = nodes[2].cluster
             #expect(await nodes[2].status().groups.isEmpty)
 
-            let split = try await asked.beginSplit("accounts.2", at: "s")
+            let split = try await asked.split("accounts.2", at: "s")
             try await split.wait(timeout: HangLimit.step)
             let merge = try await asked.merge(try #require(split.newGroup), into: "accounts.1")
             try await merge.wait(timeout: HangLimit.step)
-            let change = try await asked.beginChange(of: "accounts.1", add: [.init(3, .voter)])
+            let change = try await asked.changeMembers(of: "accounts.1", add: [.init(3, .voter)])
             try await change.wait(timeout: HangLimit.step)
             for (plan, kind) in [(split, "split"), (merge, "merge"), (change, "members")] {
                 let id = try #require(ClusterPlan.ID(plan.id.description))
@@ -138,7 +138,7 @@ struct PlacementTests {
             await #expect { try await asked.rebalance() } throws: {
                 ($0 as? KraftError)?.code == .notImplemented
             }
-            await #expect { try await asked.beginSplit("nope") } throws: {
+            await #expect { try await asked.split("nope") } throws: {
                 ($0 as? KraftError)?.code == .notFound
             }
         }
