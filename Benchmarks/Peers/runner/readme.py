@@ -62,7 +62,7 @@ def text(
     program: Program, spread: Spread, lines: list[Line], payload: int, versions: Mapping[str, str]
 ) -> str:
     rates = {name(line): _rate(line.values("per_second")) for line in lines}
-    rows = [["load", "Kraft, a second", "others, a second"], ["---"] * 3]
+    rows = [["load", "Kraft, per second", "others, per second"], ["---"] * 3]
     for load in PROGRAM_LOADS:
         rate = _rate([result.per_second for result in program.results[load]])
         rows.append([f"the state machine above: {load}", rate, ""])
