@@ -184,10 +184,17 @@ struct WrongClockTests {
         _ = simulation.propose(on: 1, group: "g", 30)
         simulation.run(for: .seconds(1))
         simulation.jumpWallClock(of: 1, by: .seconds(7_200))
-        simulation.run(for: .seconds(20))
+        // An idle node doesn't look at its wall clock.
+        func readEachSecond(count: Int) {
+            for _ in 0..<count {
+                _ = simulation.read(on: 1, group: "g", true)
+                simulation.run(for: .seconds(1))
+            }
+        }
+        readEachSecond(count: 20)
         #expect(simulation.machine(of: "g", on: 1)?.nextDeadline != nil)
         // The deadline passes, and the clock follows.
-        simulation.run(for: .seconds(15))
+        readEachSecond(count: 15)
         _ = simulation.propose(on: 1, group: "g", 30)
         simulation.run(for: .seconds(1))
         let deadline: GroupTime? = simulation.machine(of: "g", on: 1)?.nextDeadline
