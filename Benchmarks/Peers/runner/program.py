@@ -12,7 +12,7 @@ from .work import Result, Settings
 
 # No run has more loads. This bounds the wait for it.
 MOST_LOADS = 10
-# For the loads that PostgreSQL runs too.
+# As many as `kraft-bench spread` has, so that all rows of the README can be compared.
 ACCOUNTS = 100_000
 
 
@@ -26,6 +26,11 @@ class Calls:
     @property
     def words(self) -> str:
         return f"{self.call}s, {self.tasks} {'task' if self.tasks == 1 else 'tasks'}"
+
+
+# The loads with fewer tasks are measured beside PostgreSQL.
+TYPICAL_LOADS = [
+    Calls("deposit", 768), Calls("batch", 12), Calls("read", 768), Calls("local-read", 768)]
 
 
 @dataclass
@@ -45,9 +50,10 @@ class Program:
         return str(table.aligned(heads, rows))
 
 
-def measure(bench: Kraft, settings: Settings, *flags: str) -> Program:
+def measure(bench: Kraft, settings: Settings, loads: Sequence[Calls] = TYPICAL_LOADS) -> Program:
     report = bench.run(
-        ["readme", "--runs", str(settings.rounds), "--warmup", str(settings.warmup), *flags],
+        ["readme", "--runs", str(settings.rounds), "--warmup", str(settings.warmup),
+         "--accounts", str(ACCOUNTS), "--loads", *(f"{load.call}:{load.tasks}" for load in loads)],
         settings, MOST_LOADS * settings.rounds)
     results = {
         row["load"]: [
@@ -71,9 +77,7 @@ class Accounts:
 
     def measure(self, loads: Sequence[Calls], settings: Settings) -> list[Result]:
         """One result for each load, all from the same nodes. The last has the check's problems."""
-        found = measure(
-            self.bench, replace(settings, rounds=1), "--accounts", str(ACCOUNTS),
-            "--loads", *(f"{load.call}:{load.tasks}" for load in loads))
+        found = measure(self.bench, replace(settings, rounds=1), loads)
         results = [rounds[0] for rounds in found.results.values()]
         results[-1].problems = found.problems
         return results

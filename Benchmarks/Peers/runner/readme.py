@@ -10,7 +10,7 @@ from typing import Any
 from .accounts import LOADS
 from .program import Program
 from .requests import Requests, Transactions
-from .spread import MANY_GROUPS, Spread
+from .spread import FEW_GROUPS, MANY_GROUPS, Spread
 from .targets import name
 from .work import Line, Work
 
@@ -25,7 +25,7 @@ PEERS = {
     ALONE: "Redis {redis}, syncing each write: {rate}",
     REPLICATED: "{rate} with two replicas, for which it doesn't wait",
 }
-PROGRAM_LOADS = ["deposits, 768 tasks", "linearizable reads, 768 tasks"]
+READS = "linearizable reads, 768 tasks"
 CALLS = {
     "deposit": "deposits",
     "transfer": "transfers over two groups",
@@ -63,11 +63,12 @@ def text(
 ) -> str:
     rates = {name(line): _rate(line.values("per_second")) for line in lines}
     rows = [["load", "Kraft, per second", "others, per second"], ["---"] * 3]
-    for load in PROGRAM_LOADS:
-        rate = _rate([result.per_second for result in program.results[load]])
-        rows.append([f"the state machine above: {load}", rate, ""])
-    rate = _rate(spread.per_second[MANY_GROUPS])
-    rows.append([f"the state machine above: {MANY_GROUPS}, 768 tasks", rate, ""])
+    for words, figures in [
+        (f"the state machine above: {FEW_GROUPS}, 768 tasks", spread.per_second[FEW_GROUPS]),
+        ("the same, 1,024 groups", spread.per_second[MANY_GROUPS]),
+        (f"the state machine above: {READS}", [run.per_second for run in program.results[READS]]),
+    ]:
+        rows.append([words, _rate(figures), ""])
     for words, work, peers in _rows(payload):
         if words:
             others = [PEERS[peer].format(rate=rates[peer, work], **versions) for peer in peers]

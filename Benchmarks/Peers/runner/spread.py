@@ -9,10 +9,10 @@ from . import table
 from .kraft import Kraft
 from .work import Settings
 
-MANY_GROUPS = "deposits, 1,024 groups"
+FEW_GROUPS, MANY_GROUPS = "deposits, 8 groups", "deposits, 1,024 groups"
 # For each load: how its rows in the report begin, and its column there.
 LOADS: dict[str, tuple[str, str]] = {
-    "deposits, 8 groups": ("1,024 groups", "first"),
+    FEW_GROUPS: ("1,024 groups", "first"),
     MANY_GROUPS: ("1,024 groups", "second"),
     "values of 1 KB, 8 groups": ("values of 1,000 bytes", "second"),
 }
