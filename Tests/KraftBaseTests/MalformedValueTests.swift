@@ -7,7 +7,6 @@ import Testing
     private struct One: Codable, BinaryCodable, Hashable { var a: Int }
     private struct Map: Codable, BinaryCodable { var a: [Int: Int] }
     private struct Bag: Codable, BinaryCodable { var a: Set<Int> }
-    private struct Maybe: Codable, BinaryCodable { var a: One? }
     /// What a client may nest as deep as it likes.
     private indirect enum Tree: Codable, BinaryCodable, Hashable {
         case leaf

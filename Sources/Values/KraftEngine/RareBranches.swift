@@ -11,11 +11,9 @@ package struct RareBranches: Sendable {
     package var segmentsReleased: UInt64 = 0
     package var entriesRewritten: UInt64 = 0
     package var checkpointsRewritten: UInt64 = 0
-    package var snapshotsWanted: UInt64 = 0
     package var proposalsForwarded: UInt64 = 0
     package var readsForwarded: UInt64 = 0
     package var proposalsParked: UInt64 = 0
-    package var outcomesUnknown: UInt64 = 0
     package var proposalsOverwritten: UInt64 = 0
     package var staleRoutes: UInt64 = 0
     package var readBacks: UInt64 = 0
@@ -23,7 +21,6 @@ package struct RareBranches: Sendable {
     package var connectionsReplaced: UInt64 = 0
     package var replicasInvited: UInt64 = 0
     package var replicasRemoved: UInt64 = 0
-    package var membershipsChanged: UInt64 = 0
     package var changesForwarded: UInt64 = 0
     package var leaseReads: UInt64 = 0
     package var boundedReads: UInt64 = 0
@@ -58,12 +55,10 @@ package struct RareBranches: Sendable {
     package var repairsHeldBack: UInt64 = 0
     package var invitationsDoubted: UInt64 = 0
     package var machinesAdvanced: UInt64 = 0
-    package var foundingsRefused: UInt64 = 0
     package var groupsDivided: UInt64 = 0
     package var commandsUndecodable: UInt64 = 0
     package var comparisonsBegun: UInt64 = 0
     package var comparisonsDone: UInt64 = 0
-    package var replaysChecked: UInt64 = 0
     package var replaysUnproven: UInt64 = 0
     package var splits: UInt64 = 0
     package var splitsBegun: UInt64 = 0

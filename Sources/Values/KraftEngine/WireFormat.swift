@@ -2,7 +2,7 @@ import CKraftHash
 import CKraftXXHash
 import RaftCore
 
-/// Cuts the byte stream between two nodes into frames. Nodes use `FrameFormat.standard` by default.
+/// Cuts the byte stream between two nodes into frames. Nodes use `StandardWireFormat` by default.
 /// Users may supply another format, for example an encrypted or compressed one. It must be the same
 /// on all nodes.
 ///

@@ -105,9 +105,9 @@ extension KraftClusterNode {
     /// `notFound` if the node didn't execute the request, and `outcomeUnknown` if its answer was
     /// lost.
     package func ask(
-        _ node: NodeID, about group: GroupName? = nil, cluster request: [UInt8], timeout: Duration
+        _ node: NodeID, cluster request: [UInt8], timeout: Duration
     ) async throws(KraftError) -> [UInt8] {
-        try await ask(node, KeyspaceRequest(group, .cluster(request), timeout: timeout)).get(group)
+        try await ask(node, KeyspaceRequest(nil, .cluster(request), timeout: timeout)).get(nil)
     }
 
     /// Sends a request to the cluster layer of one node after another, until a node doesn't throw

@@ -75,18 +75,17 @@ package final class AdapterControl: @unchecked Sendable {
         await run { $0.host.inspect(body) }
     }
 
-    /// Passes input to the engine that needs no answer. An error names `group`.
+    /// Passes input to the engine that needs no answer.
     func change(
-        about group: GroupName? = nil,
         _ body: @escaping @Sendable (inout Engine, Instant) throws(KraftError) -> Void
     ) async throws(KraftError) {
-        try await wait(for: group) { [host] (waiter: Waiter<Void>) throws(KraftError) in
+        try await wait(for: nil) { [host] (waiter: Waiter<Void>) throws(KraftError) in
             try host.change(body)
             waiter.end {}
         }
     }
 
-    /// Like `change(about:_:)`, for a group that must be on a serving adapter.
+    /// Like `change(_:)`, for a group that must be on a serving adapter.
     func change(
         _ group: GroupName,
         _ body: @escaping @Sendable (inout Engine, GroupSlot, Instant) throws(KraftError) -> Void

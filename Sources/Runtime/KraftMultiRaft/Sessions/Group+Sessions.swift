@@ -200,12 +200,9 @@ extension Group {
 
 extension KraftMultiRaft {
     /// The start time for a brief session that begins now; nil if brief sessions can't be used.
-    ///
-    /// - Parameter group: If this group is on this node, its event loop supplies the time.
-    package func sessionStartTime(for group: GroupName? = nil) async -> GroupTime? {
+    package func sessionStartTime() async -> GroupTime? {
         guard let node = running else { return nil }
-        let runtime = group.flatMap { try? node.runtime(of: $0) } ?? node.shared
-        let startTime = await runtime.run { $0.engine.sessionStartTime(now: $0.now) }
+        let startTime = await node.shared.run { $0.engine.sessionStartTime(now: $0.now) }
         return startTime.flatMap { $0 }
     }
 }

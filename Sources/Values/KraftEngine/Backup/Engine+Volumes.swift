@@ -55,8 +55,6 @@ extension Engine {
         bootBatch = writeRecord(.identity, succession.record, about: configuration.node)
     }
 
-    package var isFrozenForRecovery: Bool { links.roster.succession.isFrozen }
-
     /// The peers that are refused because they answer from a copy of their data folder.
     package var peersOnCopies: [NodeID] {
         links.peers.indices.filter {

@@ -27,7 +27,6 @@ extension Engine {
         let isNew = bootstrapMismatch.note(hello.node, hello.founding, hello.dataPresence)
         judgeBootstrapMismatch()
         if isNew {
-            rare.foundingsRefused += 1
             effects.notices.append(
                 .foundingConflict(node: hello.node, reason: reason, isOutvoted: isOutvoted))
         }

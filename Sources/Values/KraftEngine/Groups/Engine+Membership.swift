@@ -14,7 +14,6 @@ extension Engine {
 
     /// The membership in this replica's log has changed.
     mutating func membershipChanged(_ slot: GroupSlot, now: Instant) {
-        rare.membershipsChanged += 1
         if groups[slot].raft.isLeader {
             // Remember in which run of its node each member was added: see `onInvitation`.
             groups[slot].noteVouchers { node in

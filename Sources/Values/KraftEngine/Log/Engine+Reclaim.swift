@@ -142,7 +142,6 @@ extension Engine {
         guard held > 0 else { return }
         if reclaim.wantsSnapshot(held), !groups[slot].isSnapshotWanted {
             groups[slot].requestSnapshotToFreeLog()
-            rare.snapshotsWanted += 1
             touch(slot)
             reclaim.requestTurn()
         }

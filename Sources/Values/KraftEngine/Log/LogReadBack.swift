@@ -28,7 +28,6 @@ struct LogReadBack {
     private var windows: [Window] = []
     private var requests: [Request] = []
     private var nextID: LogRead.ID = 1
-    private(set) var readsDone: UInt64 = 0
 
     /// The payload of the record at `position`, if a window holds all of it, undamaged.
     func payload(
@@ -105,7 +104,6 @@ struct LogReadBack {
             return count
         }
         windows.append(Window(start: request.start, block: block))
-        readsDone += 1
         return true
     }
 }

@@ -175,7 +175,6 @@ extension Engine {
             guard fingerprint.hash == earlier.hash else {
                 return haltDifferentReplay(slot, at: request.index, now: now)
             }
-            rare.replaysChecked += 1
             continueAfterCheck(slot)
         } else if var fingerprint, request.index > replays[slot].baseline?.index ?? .zero,
             !mustKeepBaseline(of: slot)

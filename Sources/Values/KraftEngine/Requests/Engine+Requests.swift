@@ -57,7 +57,6 @@ extension Engine {
 
     /// Answers whoever asked. The bytes of a reply are in `effects.replyBytes`.
     mutating func complete(_ origin: Origin, _ outcome: Completion.Outcome) {
-        if case .unknown = outcome { rare.outcomesUnknown += 1 }
         switch origin {
         case .gone, .engine: return
         case .local(let token):

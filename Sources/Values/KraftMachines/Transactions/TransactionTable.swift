@@ -232,14 +232,6 @@ package struct TransactionTable: Sendable {
         }
     }
 
-    /// Removes and returns all locks.
-    package mutating func unlockAll() -> [Lock] {
-        let all: [Lock] = locks
-        locks = []
-        for index in all.indices { count(all[index], by: -1) }
-        return all
-    }
-
     private func position(of key: KeyBytes, lockedBy id: TransactionID) -> Int? {
         key.bytes.withUnsafeBytes(index(of:)).flatMap { locks[$0].head.id == id ? $0 : nil }
     }

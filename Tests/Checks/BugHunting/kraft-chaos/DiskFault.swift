@@ -4,14 +4,6 @@ import Foundation
 enum DiskFault: String, CaseIterable {
     case flip, cut, zero, zeroFile, deleteFile, swap, olderCopy, wipe
 
-    /// Whether the fault damages a single file.
-    var isOfFile: Bool {
-        switch self {
-        case .flip, .cut, .zero, .zeroFile, .deleteFile: true
-        case .swap, .olderCopy, .wipe: false
-        }
-    }
-
     /// Damages some file of a data folder that isn't empty. Returns what was done; nil if there is
     /// no such file.
     func spoil(_ folder: URL, _ random: inout SeededGenerator) throws -> String? {
