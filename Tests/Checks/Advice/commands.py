@@ -1,5 +1,6 @@
 """Commands and starts that are refused, and name the flag that would help."""
 
+from kraft_cluster import expect
 from site_under_test import flag_in, situation
 
 
@@ -74,3 +75,29 @@ def one_group_is_restored_after_a_split(site):
     begin_again(site)
     refusal = site.request(1, "POST", "/v1/groups/kv-0/restore", group).text
     site.follow(refusal, "restore", "--from saved")
+
+
+@situation("MemberCommand.swift")
+def an_unknown_node_is_removed(site):
+    site.found()
+    rows = site.follow(site.complaint("kraft-node member remove 9"), "member list").splitlines()
+    expect([row.split()[0] for row in rows[1:]] == ["1", "2", "3"], f"it has the nodes: {rows}")
+
+
+@situation("MemberRemoval.swift")
+def remove_is_mistaken_for_leave(site):
+    site.found()
+    site.follow(site.complaint("kraft-node member remove 3"), "member leave")
+    site.kill(3)
+    site.start(4, join=1)
+
+
+@situation("MemberRemoval.swift")
+def a_node_is_removed_from_a_named_group(site):
+    site.found()
+    line = "kraft-node member remove 3 --timeout 2m"
+    warning = site.complaint(f"{line} {flag_in(site.complaint(line), '--group')} kv-0")
+    site.follow(warning.partition("still a member")[2], "member leave")
+    site.kill(3)
+    site.start(4, join=1)
+    site.warnings = ["two_voters"]

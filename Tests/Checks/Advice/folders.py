@@ -44,9 +44,15 @@ def the_true_folder_is_found(site):
 
 @situation("shut_out")
 def an_emptied_pod_follows_explain(site):
+    def common_remedy():
+        own = site.remedy("shut_out", 3)
+        return own == site.remedy("node_down") and own
+
     lose_volume(site, 3)
-    remedy = site.remedy("shut_out", 3)
-    wait_until("its peer says the same", lambda: site.remedy("node_down") == remedy)
+    remedy = wait_until("its peer says the same", common_remedy)
+    # A running node would return as soon as it has left, and then lose a second folder.
+    expect("stop the node, run" in remedy, f"the advice stops the node first: {remedy}")
+    site.kill(3)
     site.follow(remedy, "member leave")
     site.move_aside(3)
     site.start(3)
@@ -93,6 +99,18 @@ def a_used_folder_of_a_founder_joins(site):
     site.shell("kraft-node member leave 3 --timeout 2m")
     site.remedy("has_left", 3)
     site.restart(3, join=1)
+    flag_in(site.remedy("has_left", 3), "--join")
+    site.move_aside(3)
+    site.start(3, join=1)
+
+
+@situation()
+def a_founder_that_has_missed_its_removal_joins(site):
+    """Only a node that doesn't know that it has left asks its seeds."""
+    site.found()
+    site.kill(3)
+    site.shell("kraft-node member leave 3 --timeout 2m")
+    site.start(3, join=1)
     flag_in(site.logged(3, "its folder has founded a cluster"), "--join")
     site.move_aside(3)
     site.start(3, join=1)

@@ -1,9 +1,10 @@
 """Programs whose state machines have mistakes. The nodes run faulty-node."""
 
+import json
 import time
 from pathlib import Path
 
-from kraft_cluster import wait_until
+from kraft_cluster import expect, wait_until
 from site_under_test import situation
 
 
@@ -92,3 +93,56 @@ def a_program_outlives_its_disk(site):
     site.remedy("disk_failed", 3, lambda: site.write("load"))
     site.disk("", 3)
     site.restart(3)
+
+
+def miss_deletion(site):
+    """Returns the dead node that has the deleted keyspace, and the refusal to open it again."""
+
+    def succeeds(node, method, path):
+        return site.request(node, method, path).status == 200
+
+    def holders():
+        answer = site.request(1, "GET", "/v1/groups/drafts.1/explain")
+        return answer.status == 200 and [each["node"] for each in json.loads(answer.body)["replicas"]]
+
+    def refusal():
+        answer = site.request(other, "PUT", "/drafts")
+        expect(answer.status != 200, "the name stays blocked")
+        return "have missed" in answer.text and answer.text
+
+    site.program = str(Path(site.client).with_name("faulty-node"))
+    site.founders = [1, 2, 3, 4]
+    site.start(*site.founders, MISTAKE="forces")
+    site.fill()
+    for node in site.founders:
+        wait_until("the keyspace opens", lambda node=node: succeeds(node, "PUT", "/drafts"))
+    wait_until("a draft is written", lambda: succeeds(1, "PUT", "/drafts/old"))
+    (holder,) = wait_until("the group has a replica", holders)
+    site.kill(holder)
+    other = min(site.running)
+    site.variables["KRAFT_URL"] = site.address(other)
+    wait_until("the deletion is forced", lambda: succeeds(other, "DELETE", "/drafts"))
+    return holder, wait_until("the refusal names the cause", refusal)
+
+
+def expect_empty_keyspace(site):
+    def answer():
+        answers = [site.request(node, "PUT", "/drafts") for node in site.running]
+        answers.append(site.request(min(site.running), "GET", "/drafts/old"))
+        return all(each.status == 200 for each in answers) and answers[-1].text
+
+    expect(wait_until("the keyspace opens again", answer) == "false", "the keyspace is empty")
+
+
+@situation("LocalDeletions.swift")
+def a_node_misses_a_deletion_and_returns(site):
+    holder, _ = miss_deletion(site)
+    site.start(holder, MISTAKE="forces")
+    expect_empty_keyspace(site)
+
+
+@situation("LocalDeletions.swift")
+def a_node_misses_a_deletion_and_is_lost(site):
+    holder, refusal = miss_deletion(site)
+    site.follow(refusal, "member leave", ID=holder)
+    expect_empty_keyspace(site)

@@ -138,7 +138,8 @@ extension KraftClusterNode {
                 .unavailable,
                 "the name \(name) can't be used again yet: the nodes \(nodes) have missed its forced "
                     + "deletion, and may still acknowledge writes. Start them. If one is lost for good, "
-                    + "call cluster.leave for it, or run 'kraft-node member leave ID'")
+                    + "call cluster.leave for it, or run 'kraft-node member leave ID --timeout 10m'"
+            )
         }
         var reason: String = "the keyspace \(name) is still being deleted"
         if let id = agent.table.deletion(of: name)?.plan {

@@ -240,7 +240,7 @@ extension Explanation {
             [.clock]:
                 "Run NTP on all nodes. No write is at risk, but keys and leases may expire early or late. See docs/runbook.md#a-clock-is-off",
             [.shutOut]:
-                "If all volumes were restored or copied, run 'kraft-node recover --snapshots' with all nodes in --url. Otherwise start it on its true folder. Or run 'kraft-node member leave ID --timeout 10m' on another node, move its folder aside, and start it with its usual --peers, or with --join. Only if no sound majority is left, see 'kraft-node recover'. See docs/runbook.md#a-node-has-the-wrong-folder",
+                "If all volumes were restored or copied, run 'kraft-node recover --snapshots' with all nodes in --url. Otherwise start it on its true folder. Or stop it, run 'kraft-node member leave ID --timeout 10m' on another node, move its folder aside, and start it with its usual --peers, or with --join. Only if no sound majority is left, see 'kraft-node recover'. See docs/runbook.md#a-node-has-the-wrong-folder",
             [.restoredVolumes]:
                 "If all volumes were restored or copied, run 'kraft-node recover --snapshots' with all nodes in --url; --dry-run says what may be lost. Otherwise start these nodes on their true folders. See docs/runbook.md#all-volumes-were-restored",
             [.frozen]:

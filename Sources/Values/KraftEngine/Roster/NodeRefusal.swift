@@ -30,7 +30,7 @@ package enum NodeRefusal: Hashable, Sendable {
     package func remedy(for node: NodeID) -> String {
         switch self {
         case .otherFolder, .olderCopy, .movedCopy:
-            "If the current folder of node \(node) still exists, use only that. Otherwise run "
+            "If the current folder of node \(node) still exists, use only that. Otherwise stop the node, run "
                 + "'kraft-node member leave \(node) --timeout 10m' on another node, move the refused "
                 + "folder aside, and start node \(node) with its usual --peers, or with --join. "
                 + (self == .movedCopy

@@ -6,7 +6,7 @@ import ServiceLifecycle
 
 /// The mistake that this version of the program has, from the variable `MISTAKE`.
 enum Mistake: String {
-    case crashes, differs, hangs, renamed, rounds, unopened
+    case crashes, differs, forces, hangs, renamed, rounds, unopened
 
     static let current: Mistake? = ProcessInfo.processInfo.environment["MISTAKE"]
         .flatMap(Mistake.init)
@@ -66,6 +66,7 @@ configuration.machines =
     Mistake.current == .rounds
     ? MachineProvider { _ in SQLiteMachine(Prices()) }
     : MachineProvider { _ in Mistake.current == .unopened ? nil : Keys() }
+if Mistake.current == .forces { configuration.placement = .automatic }
 let kraft = try KraftMultiRaft(configuration)
 if Mistake.current == .rounds {
     let server = KraftServer(kraft, http: flag("--http"), services: [PriceService()])
@@ -74,5 +75,6 @@ if Mistake.current == .rounds {
     ).run()
 } else {
     try await kraft.start()
-    try await KraftServer(kraft, http: flag("--http"), services: [KeyService()]).run()
+    let services: [any KraftService] = [KeyService(), DraftService()]
+    try await KraftServer(kraft, http: flag("--http"), services: services).run()
 }
