@@ -88,7 +88,7 @@ spec:
       containers:
         - name: kraft
           # Built from the Dockerfile. Put in the name under which you have pushed it.
-          image: kraft-node:0.7.0
+          image: kraft-node:0.8.0
           env:
             - name: POD_NAME
               valueFrom:

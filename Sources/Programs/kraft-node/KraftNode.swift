@@ -124,7 +124,7 @@ struct KraftNode: AsyncParsableCommand {
     }
 
     /// The version of this tree. `scripts/lint-version` checks that all other places agree.
-    private static var number: String { "0.7.0" }
+    private static var number: String { "0.8.0" }
     private static var commit: String { String(cString: kraft_commit()) }
     /// The version that a node announces to its peers, and that `status` shows.
     static var shortVersion: String { "\(number)-\(commit)" }
