@@ -26,7 +26,7 @@ extension KraftClusterNode {
     /// - Parameter timeout: How long to wait for the plan to begin, and for the first step.
     /// - Returns: The plan that deletes the groups.
     /// - Throws: `outcomeUnknown` if the first step isn't done in time, or the directory stops answering.
-    ///   The plan goes on by itself.
+    ///   A plan that has begun goes on by itself. It may not have begun, so call this again.
     public func deleteKeyspace(
         _ name: String, force: Bool = false, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
