@@ -232,6 +232,19 @@ struct StaleIndexTests {
         }
     }
 
+    @Test(arguments: [false, true])
+    func `format 7 replaces rows that a late step makes equal`(isMerge: Bool) throws {
+        let script: String = "\(plain); CREATE UNIQUE INDEX i ON t (k, json_array(v))"
+        try with(script, step: "UPDATE t SET v = json(v) WHERE n = 2") {
+            let (machine, giver, key) = (Machine(Scripted()), Machine(Scripted()), Array("a".utf8))
+            let insertion = ["a", "INSERT INTO t VALUES ('a', 1, '[1]'), ('a', 2, ' [1]')"]
+            _ = try (isMerge ? giver : machine).execute(insertion)
+            #expect(machine.migrate(to: 1, sparing: isMerge ? [] : [key]).step == 1)
+            if isMerge { machine.absorb(giver) } else { machine.release([key], sparing: []) }
+            #expect(machine.answer(Self.rows) == .value(["a2[1]"]))
+        }
+    }
+
     @Test func `a step of format 8 leaves no stale entry`() throws {
         try with(Self.embedding, step: "UPDATE t SET v = json(v)") {
             let machine = Machine(Scripted())

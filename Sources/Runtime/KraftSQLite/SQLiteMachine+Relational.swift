@@ -151,6 +151,7 @@ extension SQLiteMachine: RelationalStateMachine {
             guard let rows = part.store, try !others.isEmpty || rows.size().keyCount > 0 else {
                 return
             }
+            let keeps: Bool = try followsFormat8 || rows.hasDuplicates()
             if rows.step != store.step {
                 store.connection.restrictions.changes.isIncomplete = true
                 _ = try store.advance(to: rows.step, sparing: own, by: stepRules)
@@ -163,8 +164,7 @@ extension SQLiteMachine: RelationalStateMachine {
             guard rows.step == store.step else {
                 return try store.absorbAsWaiting(rows, marking: others)
             }
-            try store.absorbRows(
-                from: rows, keepsDuplicates: followsFormat8, replaced: noteReplacement)
+            try store.absorbRows(from: rows, keepsDuplicates: keeps, replaced: noteReplacement)
         }
     }
 

@@ -166,7 +166,7 @@ extension Store {
                 do { return try connection.run(script: statement(table)) } catch let error
                     as DatabaseError
                 {
-                    guard try lift(causeOf: error, in: table, keepsDuplicates: { true }) else {
+                    guard try lift(causeOf: error, in: table, keepsDuplicates: true) else {
                         throw error
                     }
                 }

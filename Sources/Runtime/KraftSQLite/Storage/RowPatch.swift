@@ -83,7 +83,7 @@ extension Store {
             for row in patch.removed { try row.withUnsafeBytes(delete) }
             for row in patch.added {
                 try row.withUnsafeBytes {
-                    try absorb($0, keepsDuplicates: { keepsDuplicates }, replaced: replaced)
+                    try absorb($0, keepsDuplicates: keepsDuplicates, replaced: replaced)
                 }
             }
         }

@@ -91,21 +91,17 @@ extension Store {
     /// the wrong group, and is deleted. `replaced` gets the descriptions of the deleted row and of
     /// its replacement.
     ///
-    /// - Parameter keepsDuplicates: Whether rows stay that are equal in a computed index, as they do from
-    ///   format 8 on. If `other` has such rows itself, they stay in any case.
+    /// - Parameter keepsDuplicates: Whether rows stay that are equal in a computed index. They do from
+    ///   format 8 on. In format 7 they do only if `other` had such rows before this entry migrated it,
+    ///   because release 0.7.0 halts in that case, and otherwise deletes them.
     func absorbRows(
         from other: Store, keepsDuplicates: Bool = false, replaced: (String, String) -> Void
     ) throws {
-        var verdict: Bool?
-        func keeps() throws -> Bool {
-            verdict = try verdict ?? (keepsDuplicates || other.hasDuplicates())
-            return verdict == true
-        }
         let cursor = RowCursor(other.connection, other.tables)
         try movingRows {
             while try cursor.advance() {
                 try cursor.row.bytes.withUnsafeBytes {
-                    try absorb($0, keepsDuplicates: keeps, replaced: replaced)
+                    try absorb($0, keepsDuplicates: keepsDuplicates, replaced: replaced)
                 }
             }
         }
@@ -123,8 +119,7 @@ extension Store {
 
     /// Like `absorbRows`, for one row. Call this inside `movingRows`.
     func absorb(
-        _ row: UnsafeRawBufferPointer, keepsDuplicates: () throws -> Bool,
-        replaced: (String, String) -> Void
+        _ row: UnsafeRawBufferPointer, keepsDuplicates: Bool, replaced: (String, String) -> Void
     ) throws {
         var deleted: [String] = []
         // Each unique index may have another row in the way.

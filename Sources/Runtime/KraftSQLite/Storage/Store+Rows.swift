@@ -25,9 +25,9 @@ extension Store {
 
     /// Inserts a row that another database holds, even if it breaks one of the `LiftedRules`. Call this
     /// inside `movingRows`.
-    func insert(_ row: UnsafeRawBufferPointer) throws { try insert(row) { true } }
+    func insert(_ row: UnsafeRawBufferPointer) throws { try insert(row, keepsDuplicates: true) }
 
-    func insert(_ row: UnsafeRawBufferPointer, keepsDuplicates: () throws -> Bool) throws {
+    func insert(_ row: UnsafeRawBufferPointer, keepsDuplicates: Bool) throws {
         do { try RowCursor.insert(row, into: tables, on: connection) } catch let error
             as DatabaseError
         {
@@ -40,25 +40,26 @@ extension Store {
     }
 
     /// Lifts the rule that a row has broken, until `movingRows` ends. Returns false if that can't help.
-    func lift(causeOf error: DatabaseError, in table: Table, keepsDuplicates: () throws -> Bool)
-        throws -> Bool
-    {
+    func lift(causeOf error: DatabaseError, in table: Table, keepsDuplicates: Bool) throws -> Bool {
         guard error.code == LiftedRules.uniqueCode else {
             return try liftedRules.lift(causeOf: error, in: table, on: connection)
         }
-        guard let computed = try computedTables().first(where: { $0.name == table.plainName }),
-            try keepsDuplicates()
+        guard keepsDuplicates,
+            let computed = try computedTables().first(where: { $0.name == table.plainName })
         else { return false }
         return try liftedRules.liftUniqueness(of: computed, on: connection)
     }
 
-    /// Whether rows are equal in a unique index. It copies them all to find out.
+    /// Whether rows are equal in a computed unique index. It copies them all to find out.
     func hasDuplicates() throws -> Bool {
+        guard try !computedTables().isEmpty else { return false }
         let (copy, cursor) = (try makeTemporary(at: step), RowCursor(connection, tables))
         do {
             try copy.movingRows {
                 while try cursor.advance() {
-                    try cursor.row.bytes.withUnsafeBytes { try copy.insert($0) { false } }
+                    try cursor.row.bytes.withUnsafeBytes {
+                        try copy.insert($0, keepsDuplicates: false)
+                    }
                 }
             }
         } catch let error as DatabaseError where error.isConstraintViolation { return true }

@@ -151,10 +151,10 @@ extension Store {
                         try scratch.insert(waiting: row)
                     }
                 }
+                let keeps: Bool = try rules.keepsDuplicates || scratch.hasDuplicates()
                 let failure: String? = try scratch.advance(to: step, sparing: [], by: rules)
                 if failure == nil {
-                    try absorbRows(
-                        from: scratch, keepsDuplicates: rules.keepsDuplicates, replaced: replaced)
+                    try absorbRows(from: scratch, keepsDuplicates: keeps, replaced: replaced)
                 }
                 return failure
             }.get()
