@@ -32,6 +32,7 @@ OPERATIONS ?= 100000
 SECONDS_OF_CHAOS ?= 900
 CHAOS_ARGS ?=
 UPGRADE_FROM ?= 8e439e51
+EARLIER = .build/upgrade/$$(git rev-parse '$(UPGRADE_FROM)^{commit}')
 PHASES ?= grow upgrade disks shrink evict restart restore secure
 ONLY ?=
 # As it was typed, for the shell: names of tests have apostrophes, and patterns have dollar signs.
@@ -54,7 +55,7 @@ MAIN_TARGETS := demo test test-all lint format build release bench sim soak
 	upgrade package test-package restore-limits revocations example-sessions quick-build test-release \
 	sanitize sessions-build check-systems bench-readme setup-clients schemas statefulset advice \
 	tutorial streams ageing test-all release-checks redis-changes bench-allocations \
-	example-tenants newer-sqlite planned-stops
+	example-tenants newer-sqlite planned-stops roll-out
 
 help: ## lists the targets
 	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
@@ -174,7 +175,7 @@ lint: ## checks format, imports, purity of the values, scripts, links, and that 
 
 format: ## formats the Swift sources in place
 	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Benchmarks \
-		Tests/Checks/BugHunting Tests/Checks/Shared \
+		Tests/Checks/BugHunting Tests/Checks/RollOut Tests/Checks/Shared \
 		$(wildcard Examples/*/*.swift Examples/*/Sources Examples/*/Tests)
 
 clients: build ## clients of Redis, SQS and Qdrant, at length: Django, PHP, Celery, LangChain
@@ -379,6 +380,12 @@ upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FR
 	scripts/build $(CONFIG) --product kraft-chaos
 	@scripts/upgrade $(BIN) $(UPGRADE_FROM) $(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
 
+# The product `ledger` has all modules that the check's program imports.
+roll-out: setup ## upgrades a Swift program node by node, and goes back from half-way
+	@scripts/upgrade --build $(UPGRADE_FROM) ledger
+	scripts/build $(CONFIG) --product ledger
+	@Tests/Checks/RollOut/roll_out.py $(EARLIER) .
+
 newer-sqlite: build ## SQL's tests and a rolling upgrade, with the newest SQLite of conda-forge
 	@scripts/setup python3
 	@scripts/setup-peers sqlite
@@ -394,8 +401,7 @@ statefulset: setup ## plays the StatefulSet's life under checked load; some: PHA
 		git show $(UPGRADE_FROM):Examples/Deployment/statefulset.yaml >.build/earlier.yaml)
 	scripts/build $(CONFIG) --product kraft-node
 	@Tests/Checks/Deployment/statefulset.py $(BIN) --phases $(PHASES) --logs .build/statefulset \
-		$(if $(filter upgrade,$(PHASES)),--earlier-file .build/earlier.yaml \
-			--upgrade-from .build/upgrade/$$(git rev-parse '$(UPGRADE_FROM)^{commit}'))
+		$(if $(filter upgrade,$(PHASES)),--earlier-file .build/earlier.yaml --upgrade-from $(EARLIER))
 
 soak: build ## new seeds, states and fuzz rounds for MINUTES=10 each, or seeds FROM=1 COUNT=…
 	@$(BIN)/kraft-sim $(if $(COUNT),$(FROM) $(COUNT),--minutes $(MINUTES))

@@ -21,6 +21,7 @@ CHECKS = [
     "make test",
     "make check-systems",
     "make upgrade",
+    "make roll-out",
     "make newer-sqlite",
     "make statefulset",
     "make tutorial",
