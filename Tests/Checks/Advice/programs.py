@@ -103,7 +103,8 @@ def miss_deletion(site):
 
     def holders():
         answer = site.request(1, "GET", "/v1/groups/drafts.1/explain")
-        return answer.status == 200 and [each["node"] for each in json.loads(answer.body)["replicas"]]
+        replicas = json.loads(answer.body)["replicas"] if answer.status == 200 else []
+        return [each["node"] for each in replicas]
 
     def refusal():
         answer = site.request(other, "PUT", "/drafts")
