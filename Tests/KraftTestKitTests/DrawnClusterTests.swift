@@ -10,6 +10,11 @@ import Testing
         }
     }
 
+    @Test(.enabled(if: SearchSize.current == .full, "in the second tier"))
+    func `a slow patrol finds a group that is only read among 5,000`() {
+        #expect(SeedReport.ofClusters(seed: 1_799_219_293_000).violations.isEmpty)
+    }
+
     @Test(.secondTier) func `whole nodes survive the loss of a datacenter`() {
         for seed in 1...SearchSize.choose(short: 1, usual: 3, full: 50) as ClosedRange<UInt64> {
             let report = SeedReport.ofZones(seed: seed)

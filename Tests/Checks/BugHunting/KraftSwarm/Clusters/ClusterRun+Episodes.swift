@@ -170,7 +170,8 @@ extension ClusterRun {
         )
         counts.count(group.hasHotKey ? "hot keys" : "busy groups")
         let (epoch, start, load) = (group.epoch, cluster.seconds, group.load)
-        let isSplit: Bool = pass(atMost: 80) { group.epoch > epoch }
+        let limit: Int = 80 + (load.writes == 0 ? cluster.patrolSeconds(of: group) : 0)
+        let isSplit: Bool = pass(atMost: limit) { group.epoch > epoch }
         try require(
             isSplit != group.hasHotKey && cluster.seconds - start > 50,
             "\(group.name) with \(load) \(isSplit ? "is" : "isn't") split after \(cluster.seconds - start) s"

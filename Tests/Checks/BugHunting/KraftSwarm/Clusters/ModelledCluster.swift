@@ -30,7 +30,9 @@ final class ModelledCluster {
     }
 
     private let groupSizeBytes: Int
-    private let patrol: Patrol
+    /// How many groups a patrol visits in a second.
+    private let patrolCount: Int
+    private var patrol: Patrol { Patrol(count: patrolCount) }
     /// Of 1,000 reports, how many are lost, come late or twice, or get no answer.
     private let faultPermille: Int
 
@@ -52,7 +54,7 @@ final class ModelledCluster {
     init(seed: UInt64, log: ((String) -> Void)?) {
         (random, self.log) = (SeededRandom(seed: seed, stream: 8_901), log)
         groupSizeBytes = random.pick(8 << 20, 8 << 20, 16 << 10)
-        patrol = random.pick(Patrol(), Patrol(count: 8))
+        patrolCount = random.pick(256, 8)
         faultPermille = random.pick(0, 30)
         groupsByName[.directory] = directoryGroup
     }
@@ -60,6 +62,11 @@ final class ModelledCluster {
     subscript(id: NodeID) -> Node { nodes[Int(id.rawValue) - 1] }
     var dataGroups: [ModelledGroup] { groups.filter { $0 !== directoryGroup } }
     var directoryLeader: Node? { directoryGroup.leader.isNone ? nil : self[directoryGroup.leader] }
+
+    /// How long it can take until all replicas of a group have noticed that it serves reads.
+    func patrolSeconds(of group: ModelledGroup) -> Int {
+        (group.voters.map { self[$0].groups.count }.max() ?? 0) / patrolCount
+    }
 
     func note(_ text: String) { log?("\(seconds) s: \(text)") }
 
