@@ -75,17 +75,19 @@ package struct ReadVote {
     let kind: Kind
     /// Whether the attempt had locked the key before this step.
     let wasLocked: Bool
-    let content: [UInt8]
+    /// A slice, because Swift 6.3.1 frees an unused copy before it fills it: see Tests/Checks/Optimizer.
+    private(set) var content: ArraySlice<UInt8>
 
     package init(_ kind: Kind, _ content: [UInt8] = [], wasLocked: Bool = false) {
         self.kind = kind
-        self.content = content
+        self.content = content[...]
         self.wasLocked = wasLocked
     }
 
     init?(reply: [UInt8]) {
         guard reply.count >= 2, let kind = Kind(rawValue: reply[0]) else { return nil }
-        self.init(kind, Array(reply[2...]), wasLocked: reply[1] == 1)
+        self.init(kind, wasLocked: reply[1] == 1)
+        content = reply[2...]
     }
 
     package var reply: [UInt8] { [kind.rawValue, wasLocked ? 1 : 0] + content }

@@ -50,7 +50,7 @@ struct ReadValidator: Hashable {
                 let vote: ReadVote =
                     part.replies?.dropFirst(position).first.flatMap(ReadVote.init(reply:))
                     ?? ReadVote(.refused)
-                if vote.kind == .answer, vote.content == seen { continue }
+                if vote.kind == .answer, vote.content == seen[...] { continue }
                 guard case (let read, var encoded)? = Self.read(in: step) else {
                     preconditionFailure("an answer has a query")
                 }
@@ -62,7 +62,7 @@ struct ReadValidator: Hashable {
                     return .unsupported(
                         KraftError(.badRequest, String(decoding: vote.content, as: UTF8.self)))
                 case .needsMoreLocks:
-                    encoded.footprint = vote.content
+                    encoded.footprint = Array(vote.content)
                     transaction.steps[index].command = encoded.command
                     lockedReads[read] = nil
                     needsMoreLocks = true
