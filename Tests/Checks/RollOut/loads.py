@@ -132,7 +132,7 @@ class Loads:
             expect(status != 200, f"the deleted {tenant} takes no write on node {node}")
 
     def verify_accounts(self, node: int) -> None:
-        statements = self.call(node, "statements", ACCOUNTS)
+        statements = [self.call(node, "statement", owner) for owner in ACCOUNTS]
         for owner, statement in zip(ACCOUNTS, statements, strict=True):
             balance, total = statement["balance"], sum(e["amount"] for e in statement["entries"])
             expect(balance == total, f"{owner} has the balance {total}, not {balance}")
@@ -168,5 +168,5 @@ class Loads:
         self.open_holds = still_open
 
     def verify_tenant(self, node: int, tenant: str) -> None:
-        (statement,) = self.call(node, "statements", [account(tenant)])
+        statement = self.call(node, "statement", account(tenant))
         self.verify_entries(statement["entries"], self.tenants[tenant])

@@ -47,7 +47,7 @@ final class AccountService: KraftService {
     func start(on server: KraftServer) async throws -> [HTTPRoute] {
         [
             route("open", open), route("delete", delete), route("write", write),
-            route("transfer", transfer), route("statements", statements), route("digest", digest),
+            route("transfer", transfer), route("statement", statement), route("digest", digest),
         ]
     }
 
@@ -102,16 +102,11 @@ final class AccountService: KraftService {
         return true
     }
 
-    /// The statements are from one moment.
-    @Sendable private func statements(of accounts: [Account]) async throws -> [Statement] {
-        try await kraft.transaction { transaction in
-            var statements: [Statement] = []
-            for account in accounts {
-                statements.append(
-                    try await self.book(of: account).read(.statement(account.name), in: transaction)
-                )
-            }
-            return statements
+    /// This uses no closure, because one with long answers can crash 0.7.0.
+    @Sendable private func statement(of account: Account) async throws -> Statement {
+        switch try book(of: account) {
+        case .records(let keyspace): try await keyspace.read(.statement(account.name))
+        case .rows(let keyspace): try await keyspace.read(.statement(account.name)).get()
         }
     }
 
