@@ -77,7 +77,8 @@ extension SimulatedCluster {
                 if case .finish(_, true, _) = step { group == "accounts.2" } else { false }
             } _: {
                 try await rates.onClient.transaction { transaction in
-                    _ = try await transaction.read("rate", in: rates.onClient)
+                    // A group that is only read wouldn't decide.
+                    try transaction.add(.init(key: "rate", amount: 1), to: rates.onClient)
                     try transaction.add(.init(key: "a", amount: -1), to: accounts.onClient)
                     try transaction.add(.init(key: "k", amount: 1), to: accounts.onClient)
                 }
