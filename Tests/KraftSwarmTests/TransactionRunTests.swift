@@ -118,6 +118,14 @@ import Testing
         #expect(VersionRun(edit, .goBack, seed: 1_807, isCalm: false).run().violations.isEmpty)
     }
 
+    @Test func `a stopped replica refuses the earlier program when it starts`() {
+        #expect(SeedReport.ofVersions(seed: 1_799_403_910_149).violations.isEmpty)
+    }
+
+    @Test func `a replica that fetches a snapshot doesn't keep proposing the end of a split`() {
+        #expect(SeedReport.ofStore(seed: 1_799_403_910_097).violations.isEmpty)
+    }
+
     @Test func `readers get each change once and in order, or are told to begin again`() {
         check("--changes", seeds: 20) { .ofChanges(seed: $0) }
     }

@@ -91,6 +91,8 @@ package final class VersionRun: @unchecked Sendable {
                     for _ in 0..<6 { await clients.act() }
                 }
             }
+            // A replica that a fault had stopped replays its log only now.
+            try await cluster.waitUntilServing(cluster.nodes)
         } catch let failure as SimulationFailure {
             refuse(next, because: failure.reason)
             let remedy: any LedgerSource.Type = isCalm ? last : edit.bridge ?? last
