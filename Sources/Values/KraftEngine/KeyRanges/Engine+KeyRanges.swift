@@ -358,9 +358,7 @@ extension Engine {
             }
             pendingSplits.postpone(split, until: now + Engine.safetyPause)
             // This replica wouldn't see the entry, and each repeat would outdate its snapshot further.
-            guard snapshots.fetches.number(of: parent, groups[parent].serial) == nil else {
-                continue
-            }
+            if isFetching(parent) { continue }
             order(
                 .safe(child: split.child), parent, .engine,
                 deadline: now + Engine.safetyPause)

@@ -52,10 +52,7 @@ extension Engine {
     private func reasonForLag(_ slot: GroupSlot) -> StaticString? {
         if disk.isStalled { return "its disk hangs" }
         if disk.isFull, disk.isUnwritable || !hasLogRoom { return "its disk is full" }
-        let isFetching: Bool =
-            groups[slot].offer != nil
-            || snapshots.fetches.number(of: slot, groups[slot].serial) != nil
-        return isFetching ? "it fetches a snapshot" : nil
+        return groups[slot].offer != nil || isFetching(slot) ? "it fetches a snapshot" : nil
     }
 
     // MARK: In words

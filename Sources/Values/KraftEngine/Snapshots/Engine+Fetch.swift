@@ -51,6 +51,10 @@ extension Engine {
         // Otherwise the current fetch is newer than this replica's state, so let it finish.
     }
 
+    func isFetching(_ slot: GroupSlot) -> Bool {
+        snapshots.fetches.number(of: slot, groups[slot].serial) != nil
+    }
+
     private func isVoter(in slot: GroupSlot) -> Bool {
         let membership = groups[slot].raft.membership
         return membership.position(of: configuration.node).map { membership.isVoter($0) } ?? false
