@@ -69,6 +69,10 @@ import Testing
         #expect(SeedReport.ofFootprints(seed: 116).violations.isEmpty)
     }
 
+    @Test(.secondTier) func `a closure whose first check was slow runs again`() {
+        #expect(SeedReport.ofFootprints(seed: 135).violations.isEmpty)
+    }
+
     @Test(.secondTier) func `a transaction doesn't starve on the locks of its own attempts`() {
         #expect(SeedReport.ofFootprints(seed: 265).violations.isEmpty)
     }

@@ -100,8 +100,7 @@ final class TransactionRun: @unchecked Sendable {
         context = trace.span?.context
         caller.transactions.count += 1
         firstPrimary = primary
-        waitsInLine =
-            waitsInLine || isSlow || firstPrimary?.firstAttempts.skipsFirstAttempt() == true
+        waitsInLine = waitsInLine || firstPrimary?.firstAttempts.skipsFirstAttempt() == true
         begin()
     }
 
@@ -143,6 +142,8 @@ final class TransactionRun: @unchecked Sendable {
         blockingError = nil
         trace.attemptCount += 1
         let time = max(network.time(of: primary), primary.time(at: network.now))
+        // Only the id of an attempt in line can say that it is slow.
+        if isSlow { waitsInLine = true }
         let lineTime: GroupTime? = waitsInLine ? network.clusterTime ?? time : nil
         if waitsInLine {
             lineStart = lineStart ?? (lineTime == .zero ? nil : lineTime)
