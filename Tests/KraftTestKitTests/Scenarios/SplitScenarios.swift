@@ -244,6 +244,34 @@ import Testing
         stage.curtain()
     }
 
+    @Test func `a halted replica doesn't keep proposing the end of a split`() throws {
+        // Long enough for the replica to halt before the split ends.
+        let stage = stage { $0.disk.snapshotDelay = 800_000_000...900_000_000 }
+        let leader = stage.lead(1)
+        func status(on node: NodeID) throws -> GroupStatus {
+            try #require(stage.simulation.status(of: "g", on: node))
+        }
+        stage.simulation.install(.old, on: 3)
+        stage.simulation.restart(3)
+        stage.expectSoon(stage.count(on: 3) == 21, within: .seconds(20))
+        #expect(end(stage, split(stage, on: leader)).isDone)
+        #expect(stage.write(on: leader, isNew: true).isDone)
+        stage.wait(milliseconds: 10_000)
+        let (halted, before) = try (status(on: 3), status(on: leader))
+        #expect(halted.state == .halted && halted.splitOff != nil && before.splitOff == nil)
+
+        stage.wait(milliseconds: 10_000)
+        let after = try status(on: leader)
+        #expect(after.commitIndex == before.commitIndex)
+
+        stage.simulation.install(.current, on: 3)
+        stage.simulation.restart(3)
+        stage.expectSoon(
+            stage.count(on: 3) == 12 && stage.simulation.status(of: "g", on: 3)?.splitOff == nil,
+            within: .seconds(20))
+        stage.curtain()
+    }
+
     @Test func `leadership moves in the turn of the split`() {
         for seed in 1...6 {
             let stage = stage(seed: UInt64(seed))

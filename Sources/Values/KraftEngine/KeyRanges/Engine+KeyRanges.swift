@@ -344,12 +344,12 @@ extension Engine {
         }
         for split in pendingSplits.splits {
             guard let parent = groups.slot(of: split.parent),
-                groups[parent].keyRange?.child == split.child
+                let keyRange = groups[parent].keyRange, keyRange.child == split.child
             else {
                 pendingSplits.forget(split)
                 continue
             }
-            let isKnown = groups[parent].keyRange?.isChildSafe == true
+            let isKnown = keyRange.isChildSafe
             guard split.nextCheck <= now, isKnown || isSafe(split) else { continue }
             if !isKnown, format >= .withGroupRules {
                 groups[parent].markChildSafe()
@@ -357,8 +357,9 @@ extension Engine {
                 touch(parent)
             }
             pendingSplits.postpone(split, until: now + Engine.safetyPause)
-            // This replica wouldn't see the entry, and each repeat would outdate its snapshot further.
-            if isFetching(parent) { continue }
+            // A replica that can't apply the entry would repeat it without end. Each repeat would
+            // also outdate a snapshot that is being fetched.
+            guard groups[parent].hasMachineState, !isFetching(parent) else { continue }
             order(
                 .safe(child: split.child), parent, .engine,
                 deadline: now + Engine.safetyPause)
