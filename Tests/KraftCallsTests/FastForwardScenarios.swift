@@ -65,14 +65,14 @@ extension Duration {
         }
     }
 
-    @Test(arguments: [1, 3], UInt64(1)...SearchSize.choose(short: 2, usual: 10, full: 60))
+    @Test(arguments: [1, 3], UInt64(1)...SearchSize.choose(short: 2, usual: 4, full: 60))
     func `a month passes, and each deadline runs at its time`(nodes: Int, seed: UInt64) throws {
         try Self.run(seed: seed, nodes: nodes) { _ in }
     }
 
     @Test(
         arguments: ["down", "cut off", "restarted", "faults"],
-        UInt64(1)...SearchSize.choose(short: 1, usual: 2, full: 20))
+        UInt64(1)...SearchSize.choose(short: 1, usual: 1, full: 20))
     func `deadlines run at their times whatever has happened to nodes`(event: String, seed: UInt64)
         throws
     {

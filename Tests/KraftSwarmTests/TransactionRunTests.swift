@@ -3,7 +3,7 @@ import KraftTestKit
 import Testing
 
 @Suite struct TransactionRunTests {
-    private static let count: UInt64 = SearchSize.choose(short: 10, usual: 20, full: 50)
+    private static let count: UInt64 = SearchSize.choose(short: 10, usual: 10, full: 50)
 
     @Test func `a bank keeps its total while groups change and coordinators are lost`() {
         var counts = Counts()

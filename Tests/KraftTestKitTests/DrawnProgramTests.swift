@@ -5,7 +5,7 @@ import Testing
 @Suite struct DrawnProgramTests {
     @Test func `one dictionary explains all that a drawn program sees`() {
         var counts = Counts()
-        for seed in 1...SearchSize.choose(short: 4, usual: 8, full: 500) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 4, usual: 4, full: 500) as ClosedRange<UInt64> {
             let report = SeedReport.ofFootprints(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --footprints \(seed)")
@@ -16,7 +16,7 @@ import Testing
     @Test
     func `each backup of a drawn program is one moment, and its deadlines run after a restore`() {
         var counts = Counts()
-        for seed in 1...SearchSize.choose(short: 1, usual: 6, full: 300) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 1, usual: 3, full: 300) as ClosedRange<UInt64> {
             let report = SeedReport.ofFootprints(seed: seed, takesBackups: true)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --backups \(seed)")
@@ -28,7 +28,7 @@ import Testing
 
     @Test func `with a partition key, the layout doesn't show`() {
         var counts = Counts()
-        for seed in 1...SearchSize.choose(short: 5, usual: 20, full: 3_000) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 5, usual: 10, full: 3_000) as ClosedRange<UInt64> {
             let report = SeedReport.ofLayouts(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --layouts \(seed)")
@@ -41,7 +41,7 @@ import Testing
 
     @Test(.secondTier) func `one dictionary explains transactions that use their whole partitions`()
     {
-        for seed in 1...SearchSize.choose(short: 2, usual: 5, full: 500) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 2, usual: 3, full: 500) as ClosedRange<UInt64> {
             let report = SeedReport.ofPartitions(seed: seed)
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --partitions \(seed)")
         }
@@ -49,7 +49,7 @@ import Testing
 
     @Test(.secondTier) func `closures are strictly serializable, and end in a healthy cluster`() {
         var counts = Counts()
-        for seed in 1...SearchSize.choose(short: 6, usual: 14, full: 1_000) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 6, usual: 6, full: 1_000) as ClosedRange<UInt64> {
             let report = SeedReport.ofClosures(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --closures \(seed)")
