@@ -109,5 +109,6 @@ def sent_before_read(count):
 
 assert sent_before_read(4000) == [b""] * 4001
 # A node that only stopped reading would run into the socket's timeout.
-*answered, rest = sent_before_read(16000)
+# The node takes 128 MiB, and the buffers of the sockets may take 40 MiB more.
+*answered, rest = sent_before_read(22000)
 assert set(answered) == {b""} and rest.startswith(b"-ERR overloaded the pipeline is too long"), rest
