@@ -29,7 +29,8 @@ import Testing
 
     @Test func `queues follow their model, and each job is in one place`() {
         var counts = Counts()
-        for seed in 1...TransactionRunTests.count / 2 {
+        // Fewer than ten seeds don't reach all the counts below.
+        for seed in 1...max(10, TransactionRunTests.count / 2) {
             let report = SeedReport.ofQueues(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --queues \(seed)")
