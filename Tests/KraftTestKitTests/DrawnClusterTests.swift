@@ -3,7 +3,7 @@ import KraftTestKit
 import Testing
 
 @Suite struct DrawnClusterTests {
-    @Test func `placement spreads, repairs and comes to rest in any cluster`() {
+    @Test(.secondTier) func `placement spreads, repairs and comes to rest in any cluster`() {
         for seed in 1...SearchSize.choose(short: 2, usual: 10, full: 1_000) as ClosedRange<UInt64> {
             let report = SeedReport.ofClusters(seed: seed)
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --clusters \(seed)")

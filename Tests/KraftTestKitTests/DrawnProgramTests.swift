@@ -3,7 +3,7 @@ import KraftTestKit
 import Testing
 
 @Suite struct DrawnProgramTests {
-    @Test func `one dictionary explains all that a drawn program sees`() {
+    @Test(.secondTier) func `one dictionary explains all that a drawn program sees`() {
         var counts = Counts()
         for seed in 1...SearchSize.choose(short: 4, usual: 4, full: 500) as ClosedRange<UInt64> {
             let report = SeedReport.ofFootprints(seed: seed)
@@ -13,7 +13,7 @@ import Testing
         for (name, count) in counts.all { #expect(count > 0, "\(name)") }
     }
 
-    @Test
+    @Test(.secondTier)
     func `each backup of a drawn program is one moment, and its deadlines run after a restore`() {
         var counts = Counts()
         for seed in 1...SearchSize.choose(short: 1, usual: 3, full: 300) as ClosedRange<UInt64> {
