@@ -8,7 +8,7 @@ extension KraftClusterNode {
     /// - Returns: The number of first voters, or 0 if this node isn't one of them.
     /// - Throws: `unavailable` while the members don't agree on the first voters.
     func foundAtFirstUse<Machine: StateMachine & Sendable>(
-        _ hosted: HostedKeyspace, _ make: @escaping @Sendable () -> Machine
+        _ hosted: HostedKeyspace, _ options: GroupOptions, _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Int {
         guard await !cluster.hasDirectory() else { return 0 }
         let table: KeyspaceTable = hosted.table
@@ -34,7 +34,7 @@ extension KraftClusterNode {
         let missing: [GroupName] = await creatable(
             among: table.firstGroups.filter { !held.contains($0) })
         let errors: [KraftError?] = await missing.mapAtOnce {
-            await self.openMember($0, voters, GroupOptions(), make)
+            await self.openMember($0, voters, options, make)
         }
         for case let error? in errors { throw error }
         if !missing.isEmpty { await describe(table, voters: voters) }
@@ -121,6 +121,6 @@ extension KraftClusterNode {
         guard await firstUseProposal().members != nil,
             let hosted = keyspaces.host(named: Keyspaces.ownName)
         else { return }
-        _ = try await foundAtFirstUse(hosted, make)
+        _ = try await foundAtFirstUse(hosted, GroupOptions(), make)
     }
 }

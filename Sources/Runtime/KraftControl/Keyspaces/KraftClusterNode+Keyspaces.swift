@@ -118,11 +118,18 @@ extension KraftClusterNode {
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         onDemand name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> OnDemandKeyspace<Machine> {
+        try await keyspace(onDemand: name, division, options: GroupOptions(), make)
+    }
+
+    package func keyspace<Machine: KeyedStateMachine & Sendable>(
+        onDemand name: String, _ division: KeyDivision, options: GroupOptions,
+        _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> OnDemandKeyspace<Machine> {
         let dormancy = Dormancy { kraft throws(KraftError) in
             guard let hosted = kraft.keyspaces.host(named: name) else { return 0 }
-            return try await kraft.foundAtFirstUse(hosted, make)
+            return try await kraft.foundAtFirstUse(hosted, options, make)
         }
-        let request = OpeningRequest(kind: .onDemand(dormancy))
+        let request = OpeningRequest(kind: .onDemand(dormancy), options: options)
         let keyspace = try await open(name, KeyspaceRouting(division), request) {
             dormancy.noteReplica()
             return make()

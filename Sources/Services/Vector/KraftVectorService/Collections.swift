@@ -10,6 +10,9 @@ final class Collections: Sendable {
     /// The size at which a shard splits. Each shard adds to a search's cost, so shards grow far
     /// larger than groups of keys, and never split because of load.
     private static let splitSizeBytes: UInt64 = 512 << 20
+    /// Each change of the catalog encodes all collections, so its entries are slow to replay, and a
+    /// snapshot costs little more than one entry.
+    private static let catalogEntryLimit: Int = 1_000
 
     let kraft: KraftMultiRaft
     let catalog: OnDemandKeyspace<Catalog>
@@ -24,9 +27,20 @@ final class Collections: Sendable {
     init(_ kraft: KraftMultiRaft) async throws(KraftError) {
         self.kraft = kraft
         bodies = BodyMemory(nodeLimitBytes: kraft.configuration.maxMemoryBytes)
-        catalog = try await kraft.keyspace(onDemand: VectorService.catalog, .range(borders: [])) {
-            Catalog()
-        }
+        catalog = try await kraft.keyspace(
+            onDemand: VectorService.catalog, .range(borders: []),
+            options: Collections.catalogOptions(kraft.configuration)
+        ) { Catalog() }
+    }
+
+    private static func catalogOptions(_ configuration: KraftConfiguration) -> GroupOptions {
+        var policy = SnapshotPolicy()
+        policy.entryLimit = min(configuration.snapshots.entryLimit, catalogEntryLimit)
+        policy.sizeLimitBytes = configuration.snapshots.sizeLimitBytes
+        policy.interval = configuration.snapshots.interval
+        var options = GroupOptions()
+        options.snapshots = policy
+        return options
     }
 
     // MARK: Finding
