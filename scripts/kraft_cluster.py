@@ -54,14 +54,15 @@ def skip(reason: str) -> NoReturn:
 
 
 def wait_until(
-    what: str, condition: Callable[[], Result | None], seconds: float = TIMEOUT_SECONDS
+    what: str, condition: Callable[[], Result | None], seconds: float = TIMEOUT_SECONDS,
+    poll_seconds: float = POLL_SECONDS,
 ) -> Result:
     """Returns the first result of `condition` that is true."""
     deadline = time.monotonic() + seconds
     while not (result := condition()):
         if time.monotonic() > deadline:
             raise Failure(f"timed out after {seconds:.0f} s: {what}")
-        time.sleep(POLL_SECONDS)
+        time.sleep(poll_seconds)
     return result
 
 

@@ -4,17 +4,21 @@
 Usage: ageing.py KRAFT_NODE [TENANTS [REPLACEMENTS]]
 
 A tenant is a collection of vectors, which has a keyspace of its own. It is created, written and
-deleted. The run has ten equal parts. It fails if the last part takes over 1.3 times the CPU of the
-second one, or if node 1, which stays, then needs that much more memory or time to restart.
+deleted. A cluster's life has ten equal parts. The run fails if the last part takes over 1.3 times
+the CPU of the second one, or if node 1, which stays, then needs that much more memory or time to
+restart.
+
+A machine's speed drifts by more than that. So a second cluster lives only two parts, and the two
+clusters take turns in their last parts and in their restarts.
 """
 
 import json
 import os
-import statistics
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from statistics import median
 from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "scripts"))
@@ -24,22 +28,28 @@ from kraft_cluster import Cluster, Failure, Processes, expect, run, wait_until
 PARTS = 10
 RATIO_LIMIT = 1.3
 TENANTS_AT_ONCE = 50
-RESTARTS = 5
+RESTARTS = 21
+# A restart takes about as long as the usual pause between two polls.
+RESTART_POLL_SECONDS = 0.002
 # The log reaches its budget in the first part. A restart reads all of it.
 FLAGS = ["--groups", "2", "--log-segment-bytes", "8MiB", "--log-budget-bytes", "32MiB"]
 
 
-class Cost(NamedTuple):
+class Round(NamedTuple):
+    # That of all nodes.
     cpu_seconds: float
+    # That of node 1, at the round's end.
     memory_mebibytes: float
-    restart_seconds: float
 
 
 class Life:
-    def __init__(self, cluster):
-        self.cluster, self.next_node, self.next_tenant = cluster, 4, 0
+    def __init__(self, cluster, tenants_per_round):
+        self.cluster, self.tenants_per_round = cluster, tenants_per_round
+        self.next_node, self.next_tenant = 4, 0
         # That of the processes that have ended.
         self.past_cpu = 0.0
+        cluster.start(1, 2, 3)
+        cluster.wait_until_ready()
 
     def ask(self, node, method, path, body=None, also=()):
         def is_done():
@@ -89,37 +99,54 @@ class Life:
 
     def restart(self):
         """The seconds from the start of node 1 until it is ready."""
+
+        def is_ready():
+            return self.cluster.request(1, "GET", "/readyz").status == 200
+
         self.cluster.processes.stop(self.cluster.name(1))
         start = time.monotonic()
         self.cluster.start(1)
-        self.cluster.wait_until_ready(1)
+        wait_until("node 1 is ready", is_ready, poll_seconds=RESTART_POLL_SECONDS)
         return time.monotonic() - start
 
-    def live_part(self, tenants, replacements):
-        """Returns the seconds of CPU of all nodes."""
+    def live_round(self):
+        """Hosts tenants, and replaces one node."""
         before = self.cpu()
-        for _ in range(replacements):
-            self.host_tenants(tenants // replacements)
-            self.replace_node()
-        return self.cpu() - before
+        self.host_tenants(self.tenants_per_round)
+        self.replace_node()
+        return Round(self.cpu() - before, self.memory())
+
+    def age(self, parts, rounds):
+        for part in range(1, parts + 1):
+            cpu = sum(self.live_round().cpu_seconds for _ in range(rounds))
+            memory = self.memory()
+            print(f"part {part}: {cpu:.1f} s of CPU, node 1 has {memory:.0f} MiB", flush=True)
+
+
+def take_turns(measure, lives, count):
+    """Returns the figures of each life."""
+    turns = [[measure(life) for life in lives] for _ in range(count)]
+    return list(zip(*turns, strict=True))
 
 
 def main(program, tenants=20_000, replacements=100):
+    rounds = replacements // PARTS
     with Processes() as processes:
-        cluster = Cluster(processes, program, FLAGS)
-        cluster.start(1, 2, 3)
-        cluster.wait_until_ready()
-        life, costs = Life(cluster), []
-        for part in range(1, PARTS + 1):
-            cpu = life.live_part(tenants // PARTS, replacements // PARTS)
-            memory = life.memory()
-            print(f"part {part}: {cpu:.1f} s of CPU, node 1 has {memory:.0f} MiB", flush=True)
-            if part in (2, PARTS):
-                restart = statistics.median(life.restart() for _ in range(RESTARTS))
-                costs.append(Cost(cpu, memory, restart))
-    for name, early, late in zip(Cost._fields, *costs, strict=True):
-        print(f"{name}: {early:.2f} early, {late:.2f} late, ratio {late / early:.2f}")
-    for name, early, late in zip(Cost._fields, *costs, strict=True):
+        old = Life(Cluster(processes, program, FLAGS, name="old"), tenants // replacements)
+        old.age(PARTS - 1, rounds)
+        young = Life(Cluster(processes, program, FLAGS, name="young"), tenants // replacements)
+        young.age(1, rounds)
+        lives = (young, old)
+        parts = take_turns(Life.live_round, lives, rounds)
+        restarts = take_turns(Life.restart, lives, RESTARTS)
+    costs = {
+        "cpu_seconds": [sum(each.cpu_seconds for each in part) for part in parts],
+        "memory_mebibytes": [median(each.memory_mebibytes for each in part) for part in parts],
+        "restart_seconds": [median(seconds) for seconds in restarts],
+    }
+    for name, (early, late) in costs.items():
+        print(f"{name}: {early:.3f} early, {late:.3f} late, ratio {late / early:.2f}")
+    for name, (early, late) in costs.items():
         expect(late <= RATIO_LIMIT * early, f"{name} stays within the limit")
 
 
