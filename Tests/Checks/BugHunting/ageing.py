@@ -103,6 +103,8 @@ class Life:
         def is_ready():
             return self.cluster.request(1, "GET", "/readyz").status == 200
 
+        # A restart replays the entries since the last snapshots, so each begins at another point.
+        self.host_tenants(TENANTS_AT_ONCE)
         self.cluster.processes.stop(self.cluster.name(1))
         start = time.monotonic()
         self.cluster.start(1)
