@@ -8,7 +8,7 @@ deleted. A cluster's life has ten equal parts. The run fails if the last part ta
 the CPU of the second one, or if node 1, which stays, then needs that much more memory or time to
 restart.
 
-A machine's speed drifts by more than that. So a second cluster lives only two parts, and the two
+A machine's speed can drift during the run. So a second cluster lives only two parts, and the two
 clusters take turns in their last parts and in their restarts.
 """
 
