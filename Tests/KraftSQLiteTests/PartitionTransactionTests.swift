@@ -66,6 +66,22 @@ import Testing
         #expect(values == "a/2=10 a/3=6")
     }
 
+    @Test func `a closure whose locks have kept keys from a migration begins again`() {
+        #expect(group.prepare(1, move, as: .absent) == "done")
+        #expect(group.prepare(1, move, as: .renewal) == "done")
+        group.migrate()
+        var aside = SQLGroup<TenantShop>.Machine.Query(["a/3", "SELECT v FROM t WHERE k = 'a/2'"])
+        aside.owned = group.owned
+        aside.closure = ClosureQuery(
+            under: TransactionID(process: 1, number: 1), wantsReport: false)
+        #expect("\(group.state.answer(aside))".hasPrefix("locked"))
+        #expect(group.prepare(1, move, as: .renewal) == "locked")
+        #expect(values == "a/1=2 a/2=4 a/3=6")
+        #expect(group.prepare(2, move, as: .absent) == "done")
+        group.finish(2, "a/1")
+        #expect(values == "a/2=10 a/3=6")
+    }
+
     @Test func `a key that no lock can name is refused, also in one group`() {
         let long: [String] = [
             "a/1", "INSERT INTO t VALUES (?, 1)", "a/" + String(repeating: "x", count: 70_000),

@@ -186,6 +186,15 @@ final class SQLGroup<Model: ShopModel> {
         return send(.prepare(head, share(calls)))
     }
 
+    /// Prepares a closure's commands, or renews that.
+    func prepare(_ number: UInt64, _ call: [String], as lock: ReadStep.Lock) -> String {
+        let head = TransactionHead(
+            id: TransactionID(process: 1, number: number), primary: Self.key("~"), deadline: .never)
+        var share: Transaction = share([call])
+        share.add(ReadStep(lock).command, on: Self.key(call[0]))
+        return send(.prepare(head, share))
+    }
+
     func finish(_ number: UInt64, _ keys: String..., commits: Bool = true) {
         _ = send(
             .finish(

@@ -81,6 +81,10 @@ import Testing
         #expect(SeedReport.ofFootprints(seed: 1_266).violations.isEmpty)
     }
 
+    @Test(.secondTier) func `a closure outlives a merge of groups at different steps`() {
+        #expect(SeedReport.ofLayouts(seed: 2_752).violations.isEmpty)
+    }
+
     @Test(.secondTier) func `an error in SQL doesn't hide a write to another group`() {
         #expect(SeedReport.ofFootprints(seed: 1_084).violations.isEmpty)
     }

@@ -122,9 +122,10 @@ extension SQLiteMachine: RelationalStateMachine {
         return outcome
     }
 
-    package func release(_ keys: [[UInt8]], sparing locked: @autoclosure () -> [[UInt8]]) {
-        try? latching {
-            guard let store, try store.hasWaitingKeys() else { return }
+    @discardableResult
+    package func release(_ keys: [[UInt8]], sparing locked: @autoclosure () -> [[UInt8]]) -> Bool {
+        let hasAdmitted: Bool? = try? latching {
+            guard let store, try store.hasWaitingKeys() else { return false }
             let locked: Set<[UInt8]> = Set(locked())
             let waiting: [[UInt8]] = try keys.filter {
                 try !locked.contains($0) && store.waitingStep(of: $0) != nil
@@ -133,13 +134,15 @@ extension SQLiteMachine: RelationalStateMachine {
                 try store.admitWaiting(
                     in: KeyPart(only: waiting), by: stepRules, replaced: noteReplacement
                 ).hasAdmitted
-            else { return }
+            else { return false }
             for key in waiting {
                 key.withUnsafeBytes {
                     store.connection.restrictions.changes.add($0, isDeletion: true)
                 }
             }
+            return true
         }
+        return hasAdmitted ?? false
     }
 
     /// The side with the earlier step migrates first. If that fails, the part's keys wait.

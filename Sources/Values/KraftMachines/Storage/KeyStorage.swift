@@ -96,6 +96,9 @@ protocol KeyStorage<Machine>: AnyObject, Sendable {
     func migrate(
         to step: Int, at time: GroupTime, in machine: inout Machine, _ state: inout KeyedGroupState)
 
+    /// Migrates those of an attempt's former keys that had kept an earlier step. Returns whether there were any.
+    func migrate(unlocked keys: [KeyBytes], in machine: Machine, _ state: KeyedGroupState) -> Bool
+
     /// The first key that was set aside because its value can't be decoded.
     func unreadableKey(in machine: Machine) -> [UInt8]?
 
@@ -139,6 +142,9 @@ extension KeyStorage {
         _ share: Transaction, at context: ApplyContext, in machine: Machine,
         _ state: inout KeyedGroupState
     ) -> [[UInt8]]? { nil }
+    func migrate(unlocked keys: [KeyBytes], in machine: Machine, _ state: KeyedGroupState) -> Bool {
+        false
+    }
 
     // Only records.
     func dueKeys(at time: GroupTime, in machine: Machine, _ state: KeyedGroupState) -> DueKeys? {

@@ -68,7 +68,10 @@ package protocol RelationalStateMachine: AnyObject, KeyedStateMachine, CustomFin
     func rehearse(upTo step: Int, sparing locked: [[UInt8]], isInKeyspace: Bool) -> MigrationOutcome
 
     /// Brings the rows of keys that a transaction has released up to the machine's step.
-    func release(_ keys: [[UInt8]], sparing locked: @autoclosure () -> [[UInt8]])
+    ///
+    /// - Returns: Whether any of them had waited at an earlier step, and has now migrated.
+    @discardableResult
+    func release(_ keys: [[UInt8]], sparing locked: @autoclosure () -> [[UInt8]]) -> Bool
 
     /// Like `SplittableStateMachine.absorb`, with the locked keys of this machine and of the part.
     func absorb(_ part: Self, sparing own: [[UInt8]], and others: [[UInt8]])

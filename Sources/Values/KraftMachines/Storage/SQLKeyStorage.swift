@@ -197,6 +197,12 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
         machine.migrate(to: step, sparing: state.lockedKeys)
     }
 
+    /// Before format 8, such keys wait until their attempt is finished.
+    func migrate(unlocked keys: [KeyBytes], in machine: Machine, _ state: KeyedGroupState) -> Bool {
+        ownership(of: machine)?.followsFormat8 == true
+            && machine.release(keys.map(\.bytes), sparing: state.lockedKeys)
+    }
+
     // MARK: Parts
 
     func absorb(

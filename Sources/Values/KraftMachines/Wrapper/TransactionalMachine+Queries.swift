@@ -85,13 +85,23 @@ extension TransactionalMachine {
         return true
     }
 
+    /// The attempt whose locks a query passes.
+    ///
+    /// Locks can hide rows from SQL during a migration. A transaction's own read is then repeated at its commit. Nothing
+    /// repeats another read of its closure, so that one waits, which ends the attempt.
+    private func passedAttempt(of query: Query) -> TransactionID? {
+        guard let closure = query.closure else { return nil }
+        guard !closure.wantsReport, Machine.traits.isRelational else { return closure.attempt }
+        return migrationState.hasWaitingRows ? nil : closure.attempt
+    }
+
     private func judge(_ query: Query, _ run: () -> Machine.Answer) -> Answer {
         let key: [UInt8]? = Machine.key(of: query.own)
         let rule: KeyRule = state.rule(owning: key == nil ? nil : query.owned)
         let mayWait: Bool = isContended && query.lastLock > .zero
         let wantsReport: Bool = query.closure?.wantsReport == true
         let due: DueKeys? = mayWait || wantsReport ? overdueKeys : nil
-        let attempt: TransactionID? = query.closure?.attempt
+        let attempt: TransactionID? = passedAttempt(of: query)
         if mayWait,
             let wait = state.admission.waitBeforeQuery(
                 on: key, after: query.lastLock, hasFootprint: storage.queriesLeaveFootprints,

@@ -93,6 +93,11 @@ extension TransactionalMachine: TransactionalState {
         {
             return .locked
         }
+        // The attempt's locks have kept these keys from a migration, so the closure couldn't use them with other
+        // keys. They migrate now, which changes what it has read.
+        if !renewed.isEmpty, storage.migrate(unlocked: renewed, in: machine, state) {
+            return .locked
+        }
         let reads = ShareReads(share)
         var commands: Transaction = share
         commands.steps.removeAll(where: \.isRead)
