@@ -32,6 +32,40 @@ import Testing
         }
     }
 
+    @Test func `replicas that move or are split off have the options of their keyspace`() throws {
+        try SimulatedCluster.runPlainly(nodes: 4) { cluster in
+            var options = GroupOptions()
+            options.snapshots = SnapshotPolicy()
+            options.snapshots?.entryLimit = 10
+            let opened = await cluster.nodes.mapAtOnce { [options] in
+                try? await cluster.node($0).keyspace("c", .range(borders: []), options: options) {
+                    Tallies()
+                }
+            }
+            let tallies = try #require(opened[0])
+            _ = try await tallies.propose("a")
+            let voters = cluster.voters(of: "c.1")
+            let spare = try #require(cluster.nodes.first { !voters.contains($0) })
+            let calls = cluster.node(1).cluster
+            try await calls.migrate("c.1", from: voters[0], to: spare).wait()
+            try await calls.split("c.1", at: "m", force: true).wait()
+            for _ in 0..<40 {
+                for key in ["a", "z"] { _ = try await tallies.propose(key) }
+            }
+            await cluster.sleep(for: .seconds(1))
+            let groups = cluster.directory?.table.groups.filter { $0.keyspace?.string == "c" } ?? []
+            #expect(groups.count == 2)
+            for group in groups.map(\.name.string) {
+                for node in cluster.voters(of: group) {
+                    let status = try #require(cluster.simulation.status(of: group, on: node))
+                    let saved = status.snapshot?.name.position.index.rawValue ?? 0
+                    #expect(status.appliedIndex.rawValue - saved < 20, "\(group) on node \(node)")
+                }
+                #expect(cluster.voters(of: group).count == 3)
+            }
+        }
+    }
+
     @Test func `health names a group with its majority in one datacenter`() throws {
         try SimulatedCluster.runPlainly(nodes: 4, in: ["a", "b", "c"]) { cluster in
             _ = try await cluster.keyspace("c", .range(borders: [])) { Tallies() }

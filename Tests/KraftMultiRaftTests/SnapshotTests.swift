@@ -248,6 +248,24 @@ struct SnapshotTests {
         }
     }
 
+    @Test func `a group that is split off has its keyspace's limits`() async throws {
+        try await TestCluster.with(nodes: 1) { cluster in
+            let node = try await cluster.start(1)
+            var options = GroupOptions()
+            options.snapshots = SnapshotPolicy()
+            options.snapshots?.entryLimit = 10
+            let accounts = try await node.keyspace("a", .range(borders: []), options: options) {
+                Accounts()
+            }
+            try await node.cluster.split("a.1", at: "m", force: true).wait(timeout: HangLimit.step)
+            let before = await node.status().metrics.snapshotsTaken
+            try await eventually("it has taken several") {
+                for _ in 0..<10 { _ = try await accounts.propose(.init(account: "z")) }
+                return await node.status().metrics.snapshotsTaken > before + 5
+            }
+        }
+    }
+
     @Test func `a group may have limits of its own`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             let node = try await cluster.start(1)

@@ -35,7 +35,8 @@ extension KraftCluster {
             try await kraft.checkSchema(of: Machine.self, named: group, on: adapter) { $0 == name }
         }
         let isHere = await adapter.run { adapter in
-            adapter.host.machines.add(MachineProvider { $0 == name ? make() : nil }, for: group)
+            adapter.host.machines.add(
+                MachineProvider { $0 == name ? make() : nil }, for: group, options: options)
             return adapter.host.inspect { $0.slot(of: name) != nil }
         }
         if isHere ?? false, let error = await kraft.openMember(name, [], options, make) {

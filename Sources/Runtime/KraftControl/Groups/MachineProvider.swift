@@ -26,17 +26,24 @@ public struct MachineProvider: Sendable {
 
 /// An adapter's providers. Those of keyspaces and placed groups are found by name, because there may be thousands.
 package struct MachineProviders: Sendable {
-    private var named: [String: MachineProvider] = [:]
+    private typealias Entry = (provider: MachineProvider, options: GroupOptions)
+
+    private var named: [String: Entry] = [:]
     private var general: [MachineProvider] = []
 
     package init() {}
 
-    /// Adds a provider, which is asked before the others.
+    /// Adds a provider, which is asked before the other general ones.
+    package mutating func add(_ provider: MachineProvider) { general.insert(provider, at: 0) }
+
+    /// Adds a provider, which is asked before the general ones.
     ///
     /// - Parameter name: The only group that the provider knows, or its only keyspace followed by a dot.
-    package mutating func add(_ provider: MachineProvider, for name: String? = nil) {
-        guard let name else { return general.insert(provider, at: 0) }
-        named[name] = provider
+    /// - Parameter options: Those with which the program has opened that group or keyspace.
+    package mutating func add(
+        _ provider: MachineProvider, for name: String, options: GroupOptions = GroupOptions()
+    ) {
+        named[name] = (provider, options)
     }
 
     /// Releases the provider that was added for this name.
@@ -44,7 +51,16 @@ package struct MachineProviders: Sendable {
 
     /// The providers that may know a group, in the order in which they are asked.
     package func candidates(for group: GroupName) -> [MachineProvider] {
-        [named[group.string], group.stem.flatMap { named[$0 + "."] }].compactMap(\.self) + general
+        entries(for: group).map(\.provider) + general
+    }
+
+    /// The options for a replica that moves to this node, or is split off here.
+    package func options(for group: GroupName) -> GroupOptions {
+        entries(for: group).first?.options ?? GroupOptions()
+    }
+
+    private func entries(for group: GroupName) -> [Entry] {
+        [named[group.string], group.stem.flatMap { named[$0 + "."] }].compactMap(\.self)
     }
 
     package func firstBox(for group: GroupName) -> MachineBox? {

@@ -79,14 +79,15 @@ struct KeyspaceOpening: Sendable {
             kraft.keyspaces.host(named: table.name)?.unverified ?? attachment.unverified
         // Only the first call installs the provider. So nothing may fail before that, unless the
         // node is stopping.
-        let held: [GroupName]? = await adapter.run { [kraft] adapter in
+        let held: [GroupName]? = await adapter.run { [kraft, request] adapter in
             adapter.calls.startSweeping(delegate: SweepHandler(kraft: kraft))
             adapter.calls.migrator.watchKeyspaces()
             // For groups that are split off, or add this node, while it runs. A deletion closes the
             // table before it removes the provider, so none is left behind.
             if isFirstCall, !table.isClosed {
                 adapter.host.machines.add(
-                    MachineProvider { table.isNamed($0) ? make() : nil }, for: table.name + ".")
+                    MachineProvider { table.isNamed($0) ? make() : nil }, for: table.name + ".",
+                    options: request.options)
             }
             return adapter.host.inspect { $0.names(after: table.name).filter(table.isNamed) }
         }

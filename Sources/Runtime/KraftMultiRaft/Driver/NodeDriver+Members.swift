@@ -11,7 +11,8 @@ extension NodeDriver {
             let box = machines.firstBox(for: name)
         else { return }
         openGroup(
-            name, voters: [], options: GroupOptions(), box: box, call: OpeningCall(group: name))
+            name, voters: [], options: machines.options(for: name), box: box,
+            call: OpeningCall(group: name))
     }
 
     /// Releases the name, state machine and folder of a group that was removed from this node. Its

@@ -58,7 +58,8 @@ extension NodeDriver {
             tryClaim(name)
         else { return }
         openGroup(
-            name, voters: [], options: GroupOptions(), box: part, call: OpeningCall(group: name))
+            name, voters: [], options: machines.options(for: name), box: part,
+            call: OpeningCall(group: name))
     }
 
     /// The group's state machine; nil if the slot is empty here, or another group's.

@@ -74,7 +74,7 @@ extension SimulatedHost: AdapterHost {
     /// Opens the replica of a group that has added this node, if a provider knows the group.
     func openInvited(_ name: GroupName) {
         guard let box = machines.firstBox(for: name) else { return }
-        _ = try? open(name, [], GroupOptions(), box)
+        _ = try? open(name, [], machines.options(for: name), box)
     }
 
     func remove(_ slot: GroupSlot, isReplaced: Bool, token: RequestToken) throws(KraftError) {
