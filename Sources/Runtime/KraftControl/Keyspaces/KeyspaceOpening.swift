@@ -79,7 +79,7 @@ struct KeyspaceOpening: Sendable {
             kraft.keyspaces.host(named: table.name)?.unverified ?? attachment.unverified
         // Only the first call installs the provider. So nothing may fail before that, unless the
         // node is stopping.
-        let held: [GroupName]? = await adapter.run { [kraft, request] adapter in
+        let held: [GroupName]? = await adapter.run { [kraft] adapter in
             adapter.calls.startSweeping(delegate: SweepHandler(kraft: kraft))
             adapter.calls.migrator.watchKeyspaces()
             // For groups that are split off, or add this node, while it runs. A deletion closes the
@@ -87,7 +87,7 @@ struct KeyspaceOpening: Sendable {
             if isFirstCall, !table.isClosed {
                 adapter.host.machines.add(
                     MachineProvider { table.isNamed($0) ? make() : nil }, for: table.name + ".",
-                    options: request.options)
+                    options: options)
             }
             return adapter.host.inspect { $0.names(after: table.name).filter(table.isNamed) }
         }
