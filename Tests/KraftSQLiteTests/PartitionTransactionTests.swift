@@ -69,11 +69,12 @@ import Testing
     @Test func `a closure whose locks have kept keys from a migration begins again`() {
         #expect(group.prepare(1, move, as: .absent) == "done")
         #expect(group.prepare(1, move, as: .renewal) == "done")
-        group.migrate()
         var aside = SQLGroup<TenantShop>.Machine.Query(["a/3", "SELECT v FROM t WHERE k = 'a/2'"])
         aside.owned = group.owned
         aside.closure = ClosureQuery(
             under: TransactionID(process: 1, number: 1), wantsReport: false)
+        #expect("\(group.state.answer(aside))".hasPrefix("own"))
+        group.migrate()
         #expect("\(group.state.answer(aside))".hasPrefix("locked"))
         #expect(group.prepare(1, move, as: .renewal) == "locked")
         #expect(values == "a/1=2 a/2=4 a/3=6")

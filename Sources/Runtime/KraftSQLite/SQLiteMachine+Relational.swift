@@ -122,6 +122,10 @@ extension SQLiteMachine: RelationalStateMachine {
         return outcome
     }
 
+    package func isWaiting(_ key: [UInt8]) -> Bool {
+        (try? latching { try store?.waitingStep(of: key) }) != nil
+    }
+
     @discardableResult
     package func release(_ keys: [[UInt8]], sparing locked: @autoclosure () -> [[UInt8]]) -> Bool {
         let hasAdmitted: Bool? = try? latching {

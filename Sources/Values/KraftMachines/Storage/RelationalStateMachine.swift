@@ -67,6 +67,9 @@ package protocol RelationalStateMachine: AnyObject, KeyedStateMachine, CustomFin
     /// See `MigratingState.rehearse`. Locked keys are tried too, unless they wait already.
     func rehearse(upTo step: Int, sparing locked: [[UInt8]], isInKeyspace: Bool) -> MigrationOutcome
 
+    /// Whether a key's rows are at another step than the machine.
+    func isWaiting(_ key: [UInt8]) -> Bool
+
     /// Brings the rows of keys that a transaction has released up to the machine's step.
     ///
     /// - Returns: Whether any of them had waited at an earlier step, and has now migrated.

@@ -91,8 +91,11 @@ extension TransactionalMachine {
     /// repeats another read of its closure, so that one waits, which ends the attempt.
     private func passedAttempt(of query: Query) -> TransactionID? {
         guard let closure = query.closure else { return nil }
-        guard !closure.wantsReport, Machine.traits.isRelational else { return closure.attempt }
-        return migrationState.hasWaitingRows ? nil : closure.attempt
+        guard !closure.wantsReport, let tables = machine.tables else { return closure.attempt }
+        let hidesRows: Bool = transactions.locks.contains {
+            $0.head.id == closure.attempt && tables.isWaiting($0.key.bytes)
+        }
+        return hidesRows ? nil : closure.attempt
     }
 
     private func judge(_ query: Query, _ run: () -> Machine.Answer) -> Answer {
