@@ -172,14 +172,15 @@ extension KraftCluster {
 }
 
 extension KraftClusterNode {
-    /// Whether a rebuilt directory lists a keyspace with another router or partition key, and this node has only groups of a
-    /// later keyspace of that name. The directory learns of those once they are open.
+    /// Whether a rebuilt directory lists a keyspace with another router, borders or partition key, and this node has only
+    /// groups of a later keyspace of that name. The directory learns of those once they are open.
     func outdatesListing(of keyspace: KeyspaceTable) async -> Bool {
         let table: DirectoryTable = agent.table
         guard let listed = GroupName(keyspace.name).flatMap(table.keyspace),
             table.isInherited(listed.version),
             listed.placement != keyspace.first.placement
                 || listed.partitionKey != keyspace.partitionKey
+                || !keyspace.fits(table.claims(of: listed.name))
         else { return false }
         let held: [GroupName] = await status().groups.map(\.name).filter(keyspace.isNamed)
         return !held.isEmpty && held.allSatisfy { table.group($0) == nil }
