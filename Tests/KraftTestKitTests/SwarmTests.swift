@@ -81,10 +81,12 @@ struct SwarmTests {
         // 1799040558848: a sync that is to fail is still under way when the faults end.
         // 1799041398888: a stranger has used the id of a readmitted node, which then loses power.
         // 1799056159188: a replica gets past its trap by a snapshot, and traps at a later command.
+        // 1799434868066: a group can't spare the node that has the only data of its witness's entries.
+        // 1799434872820: a log decays before its group has begun.
         for seed in [
             UInt64(11_928), 11_652, 13_332, 14_116, 1_974, 39_852, 100_540, 100_725, 200_353,
             1_799_034_344_293, 1_799_034_344_552, 1_799_039_033_064, 1_799_040_558_848,
-            1_799_041_398_888, 1_799_056_159_188,
+            1_799_041_398_888, 1_799_056_159_188, 1_799_434_868_066, 1_799_434_872_820,
         ] {
             let report = SwarmRun.run(seed: seed)
             #expect(report.violations.isEmpty, "seed \(seed): \(report.violations)")

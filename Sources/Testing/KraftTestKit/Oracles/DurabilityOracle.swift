@@ -109,6 +109,13 @@ struct DurabilityOracle {
                 }
                 continue
             }
+            // A replica without a term has promised nothing. Its group may begin with it all the same.
+            if let before, before.hardState == HardState(), before.entries.isEmpty,
+                here?.id ?? before.id == before.id
+            {
+                tracks[track].replicas[node] = here.map { Replica(id: $0.id) }
+                continue
+            }
             if let before, !tracks[track].isLost(node, before.id) {
                 tracks[track].lost.append((node, before))
             }

@@ -86,8 +86,26 @@ extension Simulation {
                 !box.engine.isChangeWanted(slot)
                     && box.engine.summary(at: slot).configurations.allSatisfy {
                         canSpare(node.id, $0.membership)
-                    }
+                    } && !isWitnessAhead(box.engine.summary(at: slot), without: node)
             }
+        }
+    }
+
+    /// Whether this replica is a witness that knows of entries whose data no voter but the node has.
+    private func isWitnessAhead(
+        _ summary: Engine.GroupSummary, without node: SimulatedNode<Machine>
+    )
+        -> Bool
+    {
+        guard let membership = summary.configurations.last?.membership,
+            let position = membership.position(of: summary.replica),
+            membership.witnesses.contains(position), membership.position(of: node.id) != nil
+        else { return false }
+        return !nodes.contains { other in
+            guard other !== node, membership.position(of: other.id).map(membership.canLead) == true,
+                let box = other.box, let slot = box.engine.slot(of: summary.id)
+            else { return false }
+            return box.engine.summary(at: slot).lastIndex >= summary.lastIndex
         }
     }
 
