@@ -87,8 +87,8 @@ extension TransactionalMachine {
 
     /// The attempt whose locks a query passes.
     ///
-    /// Locks can hide rows from SQL during a migration. A transaction's own read is then repeated at its commit. Nothing
-    /// repeats another read of its closure, so that one waits, which ends the attempt.
+    /// During a migration, the attempt's locks can hide rows from SQL. The transaction's own reads still pass them,
+    /// because they are checked at the commit. A plain read in its closure isn't checked, so it must wait.
     private func passedAttempt(of query: Query) -> TransactionID? {
         guard let closure = query.closure else { return nil }
         guard !closure.wantsReport, let tables = machine.tables else { return closure.attempt }
