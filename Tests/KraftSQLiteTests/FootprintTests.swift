@@ -162,6 +162,17 @@ import Testing
         #expect(other.run("p", raise + " RETURNING v") == "11" && !other.state.isContended)
     }
 
+    @Test(arguments: [7, 8])
+    func `a closure's second vote migrates its keys only from format 8 on`(format: Int) {
+        let group: ShopGroup = .filled(format: format)
+        let increment: [String] = ["a", "UPDATE t SET v = v + 1 WHERE k = 'a'"]
+        #expect(group.prepare(1, increment, as: .exclusive) == "done")
+        group.migrate()
+        #expect(group.prepare(1, increment, as: .exclusive) == (format == 7 ? "done" : "locked"))
+        group.finish(1, "a", commits: format == 7)
+        #expect(group.values == (format == 7 ? "a=4 b=4 p=20" : "a=2 b=4 p=20"))
+    }
+
     @Test func `a migration changes no commit, and hides no rows`() {
         let group: ShopGroup = .filled()
         group.prepare(1, buy)
