@@ -276,6 +276,48 @@ struct MembershipTests {
         #expect(!isStarted)
     }
 
+    @Test("a leader that crashes before its write still gets a witness's vote", arguments: [1, 2])
+    func witnessAfterLostWrite(copies: Int) throws {
+        var replicas = Replicas(copies)
+        replicas.elect(1)
+        let witness = replicas.addNode()
+        try replicas.change(.init(add: [.init(witness, .witness)]), on: 1)
+        replicas.settle()
+        let away: Set<NodeID> = copies == 2 ? [2] : []
+        for node in away { replicas.act(1) { raft, _, _ in raft.peerDisconnected(node) } }
+        _ = replicas.propose(1, on: 1)
+        replicas.flush(1)
+        replicas.deliver(without: away)
+        replicas.sync(witness)
+        replicas.restart(1)
+        replicas.restart(witness)
+        replicas.timeout(1)
+        replicas.settle(without: away)
+        #expect(replicas[1].isLeader)
+    }
+
+    @Test("a leader that removes itself leaves no witness ahead of the voter that stays")
+    func witnessAfterLeaderLeaves() throws {
+        var replicas = Replicas(2)
+        replicas.elect(1)
+        let witness = replicas.addNode()
+        try replicas.change(.init(add: [.init(witness, .witness)]), on: 1)
+        replicas.settle()
+        try replicas.change(.init(remove: [1]), on: 1)
+        for _ in 0..<20 where replicas[1].membership.canLead(replicas[1].selfPosition) {
+            for node in [1, 2, witness] {
+                replicas.sync(node)
+                replicas.flush(node)
+            }
+            replicas.deliver()
+        }
+        try #require(replicas[1].isLeader && !replicas[1].membership.isJoint)
+        replicas.act(1) { raft, _, _ in raft.peerDisconnected(2) }
+        _ = replicas.propose(1, on: 1)
+        replicas.settle(without: [2])
+        #expect(replicas[witness].log.lastIndex == replicas[2].log.lastIndex)
+    }
+
     @Test("a removed replica that campaigns is told, and leaves")
     func removedIsTold() throws {
         var replicas = Replicas(3)

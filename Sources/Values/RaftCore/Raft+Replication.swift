@@ -140,20 +140,21 @@ extension Raft {
     ///
     /// A witness refuses its vote to a replica that is behind it. If it had an entry that only the
     /// leader stores, the loss of the leader would stop the group. So it gets an entry only once a
-    /// follower has stored it, unless no such follower keeps up.
+    /// follower has stored it. If no follower keeps up, any voter with data will do. An entry that
+    /// none has stored could vanish in a crash, and the witness would then never vote again.
     @inline(never)
     private func lastIndex(forWitness position: Int) -> LogIndex? {
         guard membership.isVoter(position) else { return nil }
         var best: LogIndex?
-        for other in membership.members.indices
-        where other != selfPosition && membership.canLead(other) {
-            let follower: Progress = leadership.progress[other]
-            guard !follower.isLate, follower.state != .snapshot, !follower.isForgetful else {
-                continue
-            }
-            best = max(best ?? .zero, follower.match)
+        var stored: LogIndex = .zero
+        for other in membership.members.indices where membership.canLead(other) {
+            let voter: Progress = leadership.progress[other]
+            stored = max(stored, voter.heldIndex)
+            guard other != selfPosition, !voter.isLate, voter.state != .snapshot, !voter.isForgetful
+            else { continue }
+            best = max(best ?? .zero, voter.match)
         }
-        return best
+        return best ?? stored
     }
 
     /// Sends the first `count` of the wanted entries, which take `byteCount` bytes.
