@@ -296,6 +296,39 @@ struct MembershipTests {
         #expect(replicas[1].isLeader)
     }
 
+    @Test("a witness doesn't follow an incoming voter that takes itself for a learner")
+    func witnessBesideIncomingVoter() throws {
+        var replicas = Replicas(1)
+        replicas.elect(1)
+        let witness = replicas.addNode()
+        try replicas.change(.init(add: [.init(witness, .witness)]), on: 1)
+        replicas.settle()
+        let incoming = replicas.addNode()
+        try replicas.change(.init(add: [.init(incoming, .voter)]), on: 1)
+        replicas.settle(without: [witness])
+        replicas.act(1) { raft, _, _ in raft.peerConnected(witness) }
+        for _ in 0..<5 where replicas[1].commitIndex < replicas[1].log.lastIndex {
+            replicas.flush(1)
+            replicas.deliver()
+            replicas.sync(witness)
+            replicas.deliver()
+        }
+        // Only the incoming voter stores this entry, and nobody the joint configuration behind it.
+        let entry = replicas.propose(1, on: 1)
+        replicas.flush(1)
+        replicas.deliver()
+        replicas.sync(incoming)
+        replicas.deliver()
+        try #require(replicas[1].membership.isJoint && replicas[incoming].durableIndex == entry)
+        replicas.flush(1)
+        replicas.deliver(without: [incoming])
+        replicas.sync(witness)
+        for node in [1, witness, incoming] { replicas.restart(node) }
+        replicas.timeout(1)
+        replicas.settle()
+        #expect(replicas[1].isLeader)
+    }
+
     @Test("a leader that removes itself leaves no witness ahead of the voter that stays")
     func witnessAfterLeaderLeaves() throws {
         var replicas = Replicas(2)

@@ -141,7 +141,7 @@ extension Raft {
     /// A witness refuses its vote to a replica that is behind it. If it had an entry that only the
     /// leader stores, the loss of the leader would stop the group. So it gets an entry only once a
     /// follower has stored it. If no follower keeps up, any voter with data will do. An entry that
-    /// none has stored could vanish in a crash, and the witness would then never vote again.
+    /// none has stored could vanish in a crash, and leave the witness ahead of them all.
     @inline(never)
     private func lastIndex(forWitness position: Int) -> LogIndex? {
         guard membership.isVoter(position) else { return nil }
@@ -149,6 +149,9 @@ extension Raft {
         var stored: LogIndex = .zero
         for other in membership.members.indices where membership.canLead(other) {
             let voter: Progress = leadership.progress[other]
+            // An incoming voter can't campaign until it has stored the joint configuration.
+            let isIncoming: Bool = membership.isJoint && !membership.outgoing.contains(other)
+            if isIncoming, voter.match < configurations[configurations.count - 1].index { continue }
             stored = max(stored, voter.heldIndex)
             guard other != selfPosition, !voter.isLate, voter.state != .snapshot, !voter.isForgetful
             else { continue }
