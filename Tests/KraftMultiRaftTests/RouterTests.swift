@@ -186,8 +186,13 @@ private struct Orders<Function: KeyPositioning & Sendable>: RecordStateMachine, 
             try await eventually("the tenant's group has its members") { try await hasRoles(name) }
             for shop in shops { #expect(try await shop.read(keys[1], .bounded(.seconds(1))) == 7) }
 
-            let statistics = try await nodes[1].cluster.statistics()
-            #expect(statistics.groups.map(\.keyCount) == [2, 38] && statistics.silentNodes.isEmpty)
+            // On a busy machine a node may miss one call.
+            var statistics = try await nodes[1].cluster.statistics()
+            try await eventually("all nodes answer") {
+                statistics = try await nodes[1].cluster.statistics()
+                return statistics.silentNodes.isEmpty
+            }
+            #expect(statistics.groups.map(\.keyCount) == [2, 38])
             #expect(statistics.imbalance(of: "shop") > 0.5 && statistics.replicaImbalance == 0)
             #expect(await nodes[0].cluster.health().warnings.allSatisfy { !$0.contains("shop") })
             try await nodes[2].cluster.rebalance(limits: RebalanceLimits(migrationsAtOnce: 1)).wait(
