@@ -100,8 +100,8 @@ import Testing
     @Test func `a directory that is rebuilt from an old table loses no write`() {
         var counts = Counts()
         // In 14 the lost nodes are only cut off. In 19 no table is left. In 21 a tenant has another router.
-        // In the last one it has other borders.
-        for seed: UInt64 in [2, 10, 11, 14, 19, 21, 1_799_434_184_027] {
+        // In 1799434184027 it has other borders. In 1799476665008 it is opened just after its removal.
+        for seed: UInt64 in [2, 10, 11, 14, 19, 21, 1_799_434_184_027, 1_799_476_665_008] {
             let report = SeedReport.ofRebuilds(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --rebuilds \(seed)")

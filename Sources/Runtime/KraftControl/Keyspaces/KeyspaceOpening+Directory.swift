@@ -16,6 +16,12 @@ extension KeyspaceOpening {
         let holdsGroups = await kraft.holdsGroups(of: origin.table)
         if holdsGroups || isListed, !request.isMember, await kraft.cluster.hasDirectory() {
             try await agent.awaitFreshTable(until: deadline)
+            // A rebuilt directory removes a keyspace of its old table without waiting for leases.
+            if agent.hasFreshTable, let listed = agent.table.keyspace(wanted.name),
+                agent.table.isInherited(listed.version)
+            {
+                await agent.catchUp(until: deadline)
+            }
         }
         // Groups that await their seal are opened, because they couldn't apply it otherwise.
         if let deletion = agent.table.deletion(of: wanted.name), deletion.stage != .sealing {
