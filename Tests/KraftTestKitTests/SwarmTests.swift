@@ -84,11 +84,12 @@ struct SwarmTests {
         // 1799434868066: a group can't spare the node that has the only data of its witness's entries.
         // 1799434872820: a log decays before its group has begun.
         // 1799442714344: the only voter with data loses a write that its witness may get.
+        // 1799495439484: a replica traps, is removed while it is cut off, and opens after the members.
         for seed in [
             UInt64(11_928), 11_652, 13_332, 14_116, 1_974, 39_852, 100_540, 100_725, 200_353,
             1_799_034_344_293, 1_799_034_344_552, 1_799_039_033_064, 1_799_040_558_848,
             1_799_041_398_888, 1_799_056_159_188, 1_799_434_868_066, 1_799_434_872_820,
-            1_799_442_714_344,
+            1_799_442_714_344, 1_799_495_439_484,
         ] {
             let report = SwarmRun.run(seed: seed)
             #expect(report.violations.isEmpty, "seed \(seed): \(report.violations)")

@@ -175,6 +175,9 @@ public final class SwarmRun {
 
     /// Checks that changes of members end, and that removed replicas go.
     private func awaitMembers() {
+        // `endFaults` waits only for members to open. A removed replica that has trapped learns of its
+        // removal once it is started too.
+        injector.startGroups()
         let names = plan.groupNames
         // Snapshots may be limited to so few bytes per second that whole states take long to
         // arrive.
