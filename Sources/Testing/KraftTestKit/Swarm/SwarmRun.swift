@@ -175,8 +175,8 @@ public final class SwarmRun {
 
     /// Checks that changes of members end, and that removed replicas go.
     private func awaitMembers() {
-        // `endFaults` waits only for members to open. A removed replica that has trapped learns of its
-        // removal once it is started too.
+        // A replica that has trapped doesn't learn of its removal until it is started. `endFaults`
+        // may have missed it, because it waits only for the members to open.
         injector.startGroups()
         let names = plan.groupNames
         // Snapshots may be limited to so few bytes per second that whole states take long to
