@@ -28,6 +28,10 @@ struct ReadmeGuardCommand: ParsableCommand {
     /// Under callgrind, more closures would keep their locks so long that cleaners end them.
     private var taskCount: Int { call == .closure ? 12 : 192 }
 
+    /// How far a task's account numbers advance in each round. A closure that reused accounts
+    /// would repeat its reads until their locks are gone, so its count would depend on the disk.
+    private var accountStep: Int { call == .closure ? 2 * taskCount : 0 }
+
     func validate() throws { try require("calls", calls, taskCount...1_000_000) }
 
     /// Blocks the main thread until the process exits. Valgrind 3.19 crashes in the `sigsuspend`
@@ -49,15 +53,16 @@ struct ReadmeGuardCommand: ParsableCommand {
         settings.requestTimeout = Self.timeout
         let kraft = try KraftMultiRaft(settings)
         try await kraft.start()
+        let rounds: Int = calls / taskCount
         let makeRounds: (_ made: Int, _ rounds: Int) async throws -> Void
         if call == .oneKey || call == .twoKeys {
             let tallies = try await kraft.keyspace("tallies", .range(borders: [])) { Tallies() }
             makeRounds = { try await sendBatches(to: tallies, from: $0, rounds: $1) }
         } else {
-            let accounts = try await Accounts(kraft, count: 2 * taskCount)
+            let count: Int = 2 * taskCount + accountStep * (Self.warmupRounds + rounds - 1)
+            let accounts = try await Accounts(kraft, count: count)
             makeRounds = { try await makeCalls(accounts, from: $0, rounds: $1) }
         }
-        let rounds: Int = calls / taskCount
         try await withTaskExecutorPreference(kraft.taskExecutor) {
             try await makeRounds(0, Self.warmupRounds)
             measured()
@@ -81,14 +86,15 @@ struct ReadmeGuardCommand: ParsableCommand {
         }
     }
 
-    /// Each task has two accounts of its own, in different groups, and has made `made` calls before.
+    /// Each task has accounts of its own, in different groups, and has made `made` calls before.
     private func makeCalls(_ accounts: Accounts, from made: Int, rounds: Int) async throws {
         try await withThrowingTaskGroup(of: Void.self) { tasks in
-            for number in stride(from: 0, to: accounts.names.count, by: 2) {
+            for first in stride(from: 0, to: 2 * taskCount, by: 2) {
                 tasks.addTask {
                     for round in made + 1...made + rounds {
+                        let number: Int = first + accountStep * (round - 1)
                         let found: Int = try await makeCall(on: number, of: accounts)
-                        let expected: Int = call == .read ? 0 : round
+                        let expected: Int = call == .read ? 0 : call == .closure ? 1 : round
                         guard found == expected else {
                             throw BenchFailure("account \(number) has \(found), not \(expected)")
                         }
