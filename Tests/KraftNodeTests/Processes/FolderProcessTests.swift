@@ -37,6 +37,12 @@ extension ProcessTests {
         @Test("a node whose files are deleted under it fences itself", arguments: ["wal", "id"])
         func deletedWhileRunning(part: String) async throws {
             try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                // A node that is still preparing a segment would report that failure instead.
+                let log = "\(cluster.directory)/1/wal"
+                _ = try await eventually("the log's second segment") { () async -> Bool? in
+                    FileManager.default.fileExists(atPath: "\(log)/0000000000000002.seg")
+                        ? true : nil
+                }
                 // Marks count once a check has seen them, and checks are two seconds apart.
                 for _ in 0..<(part == "id" ? 35 : 1) {
                     #expect(try await cluster.put("a", "1", to: 1).status == 200)
