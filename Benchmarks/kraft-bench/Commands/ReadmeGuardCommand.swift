@@ -55,6 +55,7 @@ struct ReadmeGuardCommand: ParsableCommand {
         try await kraft.start()
         let rounds: Int = calls / taskCount
         let makeRounds: (_ made: Int, _ rounds: Int) async throws -> Void
+        var closureAccounts: Accounts?
         if call == .oneKey || call == .twoKeys {
             let tallies = try await kraft.keyspace("tallies", .range(borders: [])) { Tallies() }
             makeRounds = { try await sendBatches(to: tallies, from: $0, rounds: $1) }
@@ -62,6 +63,7 @@ struct ReadmeGuardCommand: ParsableCommand {
             let count: Int = 2 * taskCount + accountStep * (Self.warmupRounds + rounds - 1)
             let accounts = try await Accounts(kraft, count: count)
             makeRounds = { try await makeCalls(accounts, from: $0, rounds: $1) }
+            if call == .closure { closureAccounts = accounts }
         }
         try await withTaskExecutorPreference(kraft.taskExecutor) {
             try await makeRounds(0, Self.warmupRounds)
@@ -69,7 +71,19 @@ struct ReadmeGuardCommand: ParsableCommand {
             try await makeRounds(Self.warmupRounds, rounds)
             afterwards(units: rounds * taskCount)
         }
+        if let closureAccounts { try await checkTransfers(in: closureAccounts) }
         await kraft.shutdown()
+    }
+
+    /// No closure reads what another has written, so their writes are checked after the count.
+    private func checkTransfers(in accounts: Accounts) async throws {
+        for (number, name) in accounts.names.enumerated() {
+            let found: Int = try await accounts.keyspace.read(name) ?? 0
+            let expected: Int = number.isMultiple(of: 2) ? 1 : -1
+            guard found == expected else {
+                throw BenchFailure("account \(number) has \(found), not \(expected)")
+            }
+        }
     }
 
     /// Commands go in batches, so that the cost of a call doesn't hide that of their keys.
