@@ -27,9 +27,9 @@ let tests: [SwiftSetting] =
         .unsafeFlags(["-Onone", "-no-emit-module-separately-wmo", "-index-ignore-system-modules"])
     ]
 
-/// `KRAFT_TESTS=Sessions` adds the programs of Examples/Sessions, and gives two modules what their
-/// traits would. The traits themselves would make SwiftPM compile every module again.
-let hasSessions: Bool = chosenTests == ["Sessions"]
+/// `make test-all` tests kraft-bench but measures nothing with it, so it saves the optimization.
+let bench: [SwiftSetting] =
+    Context.environment["KRAFT_BENCH"] == "unoptimized" ? ours + [.unsafeFlags(["-Onone"])] : ours
 
 let argumentParser = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["Tools"]))
@@ -40,11 +40,11 @@ let deque = Target.Dependency.product(name: "DequeModule", package: "swift-colle
 
 let configuration = Target.Dependency.product(
     name: "Configuration", package: "swift-configuration",
-    condition: hasSessions ? nil : .when(traits: ["Configuration"]))
+    condition: .when(traits: ["Configuration"]))
 
 let hummingbird = Target.Dependency.product(
     name: "Hummingbird", package: "hummingbird",
-    condition: hasSessions ? nil : .when(traits: ["Hummingbird"]))
+    condition: .when(traits: ["Hummingbird"]))
 
 /// A module that is named after its folder. It may import what it depends on, directly or not.
 /// `scripts/lint` checks that, and that no module depends on a higher floor.
@@ -77,9 +77,9 @@ let package = Package(
     platforms: [.macOS(.v26)],
     products: [
         .library(name: "Kraft", targets: ["Kraft"]),
-        .library(name: "KraftMultiRaft", targets: ["KraftMultiRaft"]),
         .library(name: "KraftServer", targets: ["KraftServer", "Kraft"]),
         .library(name: "KraftClient", targets: ["KraftClient"]),
+        .library(name: "KraftKeyValue", targets: ["KraftKeyValue"]),
         .library(name: "KraftCache", targets: ["KraftCache", "Kraft"]),
         .library(name: "KraftQueue", targets: ["KraftQueue"]),
         .library(name: "KraftVectors", targets: ["KraftVectors"]),
@@ -94,8 +94,6 @@ let package = Package(
         // These two offer nothing without their traits, Configuration and Hummingbird.
         .library(name: "KraftSettings", targets: ["KraftSettings"]),
         .library(name: "KraftHummingbird", targets: ["KraftHummingbird"]),
-        // Released programs that depend on this product alone import KraftEngine.
-        .library(name: "KraftKeyValue", targets: ["KraftKeyValue", "KraftEngine"]),
         .library(name: "KraftTestKit", targets: ["KraftTestKit"]),
         .executable(name: "kraft-node", targets: ["kraft-node"]),
         .executable(name: "kraft-bench", targets: ["kraft-bench"]),
@@ -117,7 +115,7 @@ let package = Package(
         .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
         .package(
             url: "https://github.com/apple/swift-configuration", from: "1.4.0",
-            traits: hasSessions ? [.defaults] : []),
+            traits: []),
         .package(
             url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.0", traits: []),
     ],
@@ -274,7 +272,7 @@ let package = Package(
         program("Tests/Checks/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.
         program("Tests/Checks/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),
-        // A node with mistakes, for `make advice` and `make newer-sqlite`.
+        // A node with mistakes, for the release's checks `advice` and `newer-sqlite`.
         program(
             "Tests/Checks/BugHunting/faulty-node",
             ["Kraft", "KraftServer", "KraftSQLite", "CKraftSQLite"]),
@@ -294,7 +292,7 @@ let package = Package(
                     name: "Histogram", package: "hdrhistogram-swift",
                     condition: .when(traits: ["Tools"])),
             ],
-            path: "Benchmarks/kraft-bench", swiftSettings: ours),
+            path: "Benchmarks/kraft-bench", swiftSettings: bench),
         .executableTarget(
             name: "kraft-guard", dependencies: ["KraftEngine", "KraftRouting", "RaftCore"],
             path: "Benchmarks/kraft-guard", exclude: ["thresholds.txt"], swiftSettings: ours),
@@ -353,22 +351,10 @@ let package = Package(
 
 if chosenTests != ["all"] {
     // A misspelt name must not pass as a run without those tests.
-    for name in hasSessions ? [] : chosenTests ?? [] {
+    for name in chosenTests ?? [] {
         guard package.targets.contains(where: { $0.isTest && $0.name == name }) else {
             fatalError("KRAFT_TESTS: there is no test target '\(name)'")
         }
     }
     package.targets.removeAll { $0.isTest && !(chosenTests ?? firstTier).contains($0.name) }
-}
-
-if hasSessions {
-    for target in package.targets where ["KraftSettings", "KraftHummingbird"].contains(target.name)
-    {
-        target.swiftSettings = ours + [.define("Configuration"), .define("Hummingbird")]
-    }
-    package.targets += ["session-server", "library-check"].map { name in
-        .executableTarget(
-            name: name, dependencies: ["KraftHummingbird", "KraftSettings", "KraftTokens"],
-            path: "Examples/Sessions/Sources/" + name, packageAccess: false, swiftSettings: ours)
-    }
 }
