@@ -131,8 +131,9 @@ enum RouterCase {
     private static func router(_ kind: Router.Kind) throws(RoutingError) -> Router {
         let groups = (0..<48).compactMap { GroupName("g\($0)") }
         switch kind {
-        case .hash: return try .hash(groups: groups)
-        case .consistentHash: return try .consistentHash(groups: groups.map { RingGroup($0) })
+        case .hash: return try .hash(groups: groups, hashing: .tags)
+        case .consistentHash:
+            return try .consistentHash(groups: groups.map { RingGroup($0) }, hashing: .tags)
         default:
             let sorted = keys.sorted { $0.lexicographicallyPrecedes($1) }
             let borders = (0...48).map { place -> [UInt8]? in

@@ -88,10 +88,10 @@ extension SQLiteAnswer<Int>: Count {}
             for key in keys { _ = try await first.propose(Visit(key)) }
             _ = try await first.propose(Visit("x{a}", "y{a}"))
             try await kraft.backup(of: first, to: "\(cluster.folder)/first")
-            for (name, division) in [
-                ("hashes", KeyDivision.hash(groups: 3)), ("ranges", .range(borders: [])),
+            for (name, routing) in [
+                ("hashes", KeyspaceRouting.hash(groups: 3)), ("ranges", .range(borders: [])),
             ] {
-                let declared = try await kraft.keyspace(name, division, new)
+                let declared = try await kraft.keyspace(name, routing, new)
                 try await kraft.restore(declared, from: "\(cluster.folder)/first")
                 // The old links would forbid any split.
                 try await kraft.cluster.split("\(name).1").wait(timeout: HangLimit.step)

@@ -214,8 +214,8 @@ import Testing
     {
         try await TestCluster.with(nodes: 1) { cluster in
             var kraft = try await cluster.start(1)
-            let division = KeyDivision.range(borders: ["h", "p"])
-            _ = try await kraft.keyspace("accounts", division, voters: [9]) { Balances() }
+            let routing = KeyspaceRouting.range(borders: ["h", "p"])
+            _ = try await kraft.keyspace("accounts", routing, voters: [9]) { Balances() }
             kraft = try await restart(1, of: cluster)
             _ = try await open(kraft).propose(.init(account: "zoe", amount: 100))
 

@@ -2,12 +2,12 @@ import KraftMultiRaft
 import Testing
 
 @Suite struct KeyspaceTests {
-    private static let division = KeyDivision.range(borders: ["h", "p"])
+    private static let routing = KeyspaceRouting.range(borders: ["h", "p"])
     /// Until all is well again, on a slow machine, too.
     private static let timeLimit = HangLimit.step
 
     private func open(_ kraft: KraftMultiRaft) async throws -> Keyspace<Accounts> {
-        try await kraft.keyspace("accounts", KeyspaceTests.division) { Accounts() }
+        try await kraft.keyspace("accounts", KeyspaceTests.routing) { Accounts() }
     }
 
     @Test func `every command takes effect once while groups split, merge, move and lose leaders`()
@@ -155,15 +155,15 @@ import Testing
     @Test func `bad names, borders and split keys are refused`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             let kraft = try await cluster.start(1)
-            let impossible: [(String, KeyDivision)] = [
+            let impossible: [(String, KeyspaceRouting)] = [
                 ("a.b", .hash(groups: 1)), ("a b", .hash(groups: 1)), ("a", .hash(groups: 0)),
                 ("a", .range(borders: ["p", "h"])), ("a", .range(borders: [""])),
             ]
-            for (name, division) in impossible {
+            for (name, routing) in impossible {
                 let error = await #expect(throws: KraftError.self) {
-                    try await kraft.keyspace(name, division) { Accounts() }
+                    try await kraft.keyspace(name, routing) { Accounts() }
                 }
-                #expect(error?.code == .badRequest, "\(name) \(division)")
+                #expect(error?.code == .badRequest, "\(name) \(routing)")
             }
             let accounts = try await open(kraft)
             let whole = await #expect(throws: KraftError.self) { try await accounts.read(.total) }

@@ -12,3 +12,9 @@ private struct Router {}
     #expect(group?.name == nil && router.route("key").group == name)
     _ = (Group(), Router())
 }
+
+@Test func `the hash routers of Kraft place keys by their tags`() throws {
+    let groups: [GroupName] = try ["a", "b"].map { try #require(GroupName($0)) }
+    #expect(try Kraft.Router.hash(groups: groups).hashing == .tags)
+    #expect(try Kraft.Router.consistentHash(groups: groups.map { RingGroup($0) }).hashing == .tags)
+}

@@ -68,3 +68,19 @@ func evenRanges(among groups: [GroupName]) -> [KeyRange] {
             group: groups[index])
     }
 }
+
+/// The routers with which most tests work. They hash tags, as those of the module `Kraft` do.
+extension Router {
+    static func hash(
+        groups: [GroupName], slots: Int? = nil, version: Epoch = .first
+    ) throws(RoutingError) -> Router {
+        try hash(groups: groups, slots: slots, version: version, hashing: .tags)
+    }
+
+    static func consistentHash(
+        groups: [RingGroup], virtualNodes: Int = 150, version: Epoch = .first
+    ) throws(RoutingError) -> Router {
+        try consistentHash(
+            groups: groups, virtualNodes: virtualNodes, version: version, hashing: .tags)
+    }
+}

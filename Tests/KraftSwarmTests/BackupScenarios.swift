@@ -65,12 +65,12 @@ extension SimulatedCluster {
 }
 
 @Suite struct BackupScenarios {
-    private static let division = KeyDivision.range(borders: ["h", "p"])
+    private static let routing = KeyspaceRouting.range(borders: ["h", "p"])
 
     @Test(arguments: [false, true])
     func `a backup has all of a transaction that another keyspace decides`(isMoving: Bool) throws {
         try SimulatedCluster.run(plan: "1 nodes=3", timeLimit: .seconds(30)) { cluster in
-            let accounts = try await cluster.keyspace("accounts", Self.division) { Counters() }
+            let accounts = try await cluster.keyspace("accounts", Self.routing) { Counters() }
             let rates = try await cluster.keyspace("rates", .hash(groups: 1)) { Counters() }
             _ = try await accounts.onClient.readAll("")
             cluster.beforePause { step, group in
@@ -97,7 +97,7 @@ extension SimulatedCluster {
 
     @Test func `a slow transaction of the keyspace itself doesn't stop a backup`() throws {
         try SimulatedCluster.run(plan: "1 nodes=3", timeLimit: .seconds(30)) { cluster in
-            let accounts = try await cluster.keyspace("accounts", Self.division) { Counters() }
+            let accounts = try await cluster.keyspace("accounts", Self.routing) { Counters() }
             _ = try await accounts.onClient.readAll("")
             cluster.beforePause { step, _ in
                 if case .finish(_, true, _) = step { true } else { false }

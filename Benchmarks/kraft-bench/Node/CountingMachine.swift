@@ -28,7 +28,7 @@ struct CountingMachine: StateMachine {
         return NoReply()
     }
 
-    mutating func apply(_ batch: KraftMachines.CommittedBatch, replies: inout ReplyBuffer) {
+    mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
         for (_, bytes) in batch {
             if let sequence = BenchCommand.sequence(of: bytes) {
                 take(sequence)

@@ -135,7 +135,7 @@ struct TransferHost: Sendable {
     }
 
     private func open(_ bank: Bank) async throws -> Handle {
-        let division: KeyDivision = .range(
+        let routing: KeyspaceRouting = .range(
             borders: (1..<bank.groupCount).map {
                 Bank.key($0 * bank.accountCount / bank.groupCount)
             })
@@ -157,10 +157,10 @@ struct TransferHost: Sendable {
             }
         }
         guard bank.isInSQLite else {
-            return handle(try await kraft.keyspace(bank.name, division) { RecordAccounts() }) { $0 }
+            return handle(try await kraft.keyspace(bank.name, routing) { RecordAccounts() }) { $0 }
         }
         return handle(
-            try await kraft.keyspace(bank.name, division) { SQLiteMachine(SQLAccounts()) }
+            try await kraft.keyspace(bank.name, routing) { SQLiteMachine(SQLAccounts()) }
         ) {
             try $0.get()
         }

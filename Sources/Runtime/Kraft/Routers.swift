@@ -3,7 +3,8 @@ import KraftRouting
 // The default hash routers for programs that import `Kraft`. They hash only a key's tag, as Redis
 // Cluster does: `user/{17}/name` is placed by `17`, so keys with the same tag share a group.
 //
-// They shadow deprecated functions of the same names in KraftMultiRaft, which hash whole keys.
+// Only this module has a default. A program that imports the inner modules may have placed its keys
+// either way, so the compiler makes it name its `hashing`.
 
 extension Router {
     /// Like `hash(groups:slots:version:hashing:)`, with keys placed by their tags.

@@ -6,6 +6,5 @@
 @_exported import KraftRouting
 @_exported import RaftCore
 
-@_exported import typealias KraftDirectory.CommittedBatch
 @_exported import struct KraftDirectory.Explanation
 @_exported import class KraftLoop.TLSCertificates

@@ -33,14 +33,6 @@ extension Router {
             owners: owners, version: version, rule: .hash(positions), table: table, hashing: hashing
         )
     }
-
-    /// Like `hash(groups:slots:version:hashing:)`, with `KeyHashing.tags`.
-    @_disfavoredOverload
-    public static func hash(
-        groups: [GroupName], slots: Int? = nil, version: Epoch = .first
-    ) throws(RoutingError) -> Router {
-        try hash(groups: groups, slots: slots, version: version, hashing: .tags)
-    }
 }
 
 /// Maps a key's hash to its position in the routing table, so that each slot is one contiguous

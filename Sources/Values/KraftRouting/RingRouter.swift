@@ -101,15 +101,6 @@ extension Router {
             table: ring.table(owners: owners), hashing: hashing)
     }
 
-    /// Like `consistentHash(groups:virtualNodes:version:hashing:)`, with `KeyHashing.tags`.
-    @_disfavoredOverload
-    public static func consistentHash(
-        groups: [RingGroup], virtualNodes: Int = 150, version: Epoch = .first
-    ) throws(RoutingError) -> Router {
-        try consistentHash(
-            groups: groups, virtualNodes: virtualNodes, version: version, hashing: .tags)
-    }
-
     /// The next version, with one more group on the ring. Keys move only to the new group, in
     /// proportion to its share of the points. Groups that lose a part of the ring rise to their
     /// next epoch; the new group starts at the first.

@@ -54,7 +54,7 @@ extension AnyMachine: SplittableStateMachine {
         box.apply(command, at: context)
     }
 
-    package mutating func apply(_ batch: KraftMachines.CommittedBatch, replies: inout ReplyBuffer) {
+    package mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
         box.apply(batch: batch, &replies)
     }
 
@@ -87,7 +87,7 @@ extension AnyMachine: SplittableStateMachine {
 protocol ErasedBox: MachineBox {
     var transactionalState: (any TransactionalState)? { get }
     func apply(_ command: AnyMachine.Encoded, at context: ApplyContext) -> AnyMachine.Encoded
-    func apply(batch: KraftMachines.CommittedBatch, _ replies: inout ReplyBuffer)
+    func apply(batch: CommittedBatch, _ replies: inout ReplyBuffer)
     func advance(at context: ApplyContext)
     func absorb(_ part: MachineBox)
 }
@@ -99,10 +99,10 @@ extension TypedMachineBox: ErasedBox {
         guard let command = ByteReader.value(S.Command.self, of: command.bytes, as: .command) else {
             preconditionFailure("a leader checks each command")
         }
-        return withArrangeable { .init($0.apply(command, at: S.applyArgument(for: context))) }
+        return withArrangeable { .init($0.apply(command, at: context)) }
     }
 
-    func apply(batch: KraftMachines.CommittedBatch, _ replies: inout ReplyBuffer) {
+    func apply(batch: CommittedBatch, _ replies: inout ReplyBuffer) {
         withArrangeable { $0.apply(batch, replies: &replies) }
     }
 

@@ -52,14 +52,6 @@ extension SimulatedCluster {
     /// - Throws: `badRequest` for an illegal name or impossible borders, `conflict` if the keyspace
     ///   is open already.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
-        _ name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
-    ) async throws(KraftError) -> SimulatedKeyspace<Machine> {
-        try await keyspace(name, KeyspaceRouting(division), make)
-    }
-
-    /// Like `keyspace(_:_:_:)`, with any router and with the keyspace's own settings.
-    @_disfavoredOverload
-    public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ routing: KeyspaceRouting, settings: KeyspaceSettings = .init(),
         _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> SimulatedKeyspace<Machine> {

@@ -77,9 +77,6 @@ public protocol SequentialModel: Sendable {
     func prepared(
         unheard: [Operation], heard: [(operation: Operation, answer: Answer)]
     ) -> (model: Self, unheard: [Operation])
-
-    /// The deprecated spelling of `prepared(unheard:heard:)`, whose default calls it.
-    func prepared(unheard: [Operation], answers: [Answer]) -> (model: Self, unheard: [Operation])
 }
 
 extension SequentialModel {
@@ -100,7 +97,7 @@ extension SequentialModel {
     public func prepared(
         unheard: [Operation], heard: [(operation: Operation, answer: Answer)]
     ) -> (model: Self, unheard: [Operation]) {
-        prepared(unheard: unheard, answers: heard.map(\.answer))
+        (self, unheard)
     }
 }
 

@@ -443,10 +443,7 @@ extension Simulation {
             default: break
             }
             refuseTries(index, reason: reason)
-            // Some machines refuse a malformed command only after it is committed, so the oracle
-            // has seen that command applied.
-            let isInLog = reason == .malformed && Machine.refusesWhenApplying
-            if kind == .propose, requests[index].sessionTickets.isEmpty, !isInLog {
+            if kind == .propose, requests[index].sessionTickets.isEmpty {
                 let command = requests[index].command
                 report(oracles.requests.refuse(command: command, reason: reason))
             }

@@ -42,7 +42,7 @@ final class BankRun: TransactionStage, @unchecked Sendable {
                 "backups with keys on their way", "pieces restored", "restores killed",
                 "served after restores",
             ]
-        ) { try KeyspaceDefinition(adopting: $0, .init($1)) { KeyValueStore() } }
+        ) { try KeyspaceDefinition(adopting: $0, $1) { KeyValueStore() } }
     }
 
     func run() -> SeedReport {

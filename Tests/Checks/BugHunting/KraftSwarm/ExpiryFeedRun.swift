@@ -26,7 +26,7 @@ final class ExpiryFeedRun: TransactionStage, @unchecked Sendable {
         plan.options.beginsWithOldestFormat = false
         super.init(
             plan, log: log, borders: Bank.accounts.map(\.bytes), counting: [], evicts: true
-        ) { try KeyspaceDefinition(adopting: $0, .init($1)) { KeyValueStore() } }
+        ) { try KeyspaceDefinition(adopting: $0, $1) { KeyValueStore() } }
         // The stage's own counters are listed only if they rise.
         counts = Counts(["keys evicted", "keys expired or evicted in feeds"])
     }

@@ -27,7 +27,9 @@ private struct Arguments {
     var hashGroups: Int?
     var copies: Int
 
-    var division: KeyDivision { hashGroups.map { .hash(groups: $0) } ?? .range(borders: borders) }
+    var routing: KeyspaceRouting {
+        hashGroups.map { .hash(groups: $0) } ?? .range(borders: borders)
+    }
 
     init(isHashed: Bool, nodeCount: Int, _ random: inout SeededRandom) {
         borders = ["d", "h", "m", "t"].filter { _ in random.chance(400) }
@@ -35,7 +37,7 @@ private struct Arguments {
         copies = random.pick(1, 3, 3, nodeCount)
     }
 
-    /// These arguments with another division, other copies, or both.
+    /// These arguments with another routing, other copies, or both.
     func edited(nodeCount: Int, _ random: inout SeededRandom) -> Arguments {
         var other = Arguments(
             isHashed: (hashGroups != nil) != random.chance(100), nodeCount: nodeCount, &random)
@@ -132,7 +134,7 @@ private final class OpeningRun: @unchecked Sendable {
             await cluster.sleep(for: .milliseconds(random.pick(0, 0, 30, 300)))
             do throws(KraftError) {
                 let keyspace: Keyspace<Balances> = try await process.keyspace(
-                    OpeningRun.name, arguments.division, copies: arguments.copies
+                    OpeningRun.name, arguments.routing, copies: arguments.copies
                 ) { Balances() }
                 guard process.isRunning else { return }
                 keyspaces[node] = keyspace
@@ -253,7 +255,7 @@ private final class OpeningRun: @unchecked Sendable {
                 try await read(account, in: keyspace, timeout: .seconds(30))
             }
         }
-        let table = try KeyspaceTable(OpeningRun.name, first.division)
+        let table = try KeyspaceTable(OpeningRun.name, routing: first.routing)
         var ids: [GroupName: GroupID] = [:]
         // The groups that splits have made have a second dot.
         for group in cluster.allProcesses.flatMap(\.groups)

@@ -36,7 +36,7 @@ private final class PipelineRun: TransactionStage, @unchecked Sendable {
         super.init(
             plan, log: log, borders: Self.keys.map { Array($0.utf8) },
             counting: ["pipelines over several groups", "answered", "without effect", "unknown"]
-        ) { try KeyspaceDefinition(adopting: $0, .init($1)) { KeyValueStore() } }
+        ) { try KeyspaceDefinition(adopting: $0, $1) { KeyValueStore() } }
     }
 
     func run() -> SeedReport {

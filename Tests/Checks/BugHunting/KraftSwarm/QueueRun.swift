@@ -48,7 +48,7 @@ final class QueueRun: TransactionStage, @unchecked Sendable {
                 "refused by full nodes",
             ]
         ) { [findings] in
-            try KeyspaceDefinition($0, .init($1)) { ModelledShard(findings: findings) }
+            try KeyspaceDefinition($0, $1) { ModelledShard(findings: findings) }
         }
     }
 

@@ -81,7 +81,7 @@ private final class BulkRun: TransactionStage, @unchecked Sendable {
         super.init(
             plan, log: log, borders: Bank.accounts.map(\.bytes),
             counting: ["bulk writes", "bulk reads"]
-        ) { try KeyspaceDefinition(adopting: $0, .init($1)) { KeyValueStore() } }
+        ) { try KeyspaceDefinition(adopting: $0, $1) { KeyValueStore() } }
     }
 
     func run() -> SeedReport {
@@ -142,7 +142,7 @@ private final class EvictionRun: TransactionStage, @unchecked Sendable {
         super.init(
             plan, log: log, borders: Bank.accounts.map(\.bytes),
             counting: ["writes to a cache", "hits", "keys evicted"], evicts: true
-        ) { try KeyspaceDefinition(adopting: $0, .init($1)) { KeyValueStore() } }
+        ) { try KeyspaceDefinition(adopting: $0, $1) { KeyValueStore() } }
     }
 
     func run() -> SeedReport {

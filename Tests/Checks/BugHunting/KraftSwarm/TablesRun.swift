@@ -64,8 +64,9 @@ private final class TablesRun: @unchecked Sendable {
             cluster.withEachProcess { [unowned self] in
                 $0.migrator.knownStepLimit = known[$0.id] ?? 0
             }
-            let division: KeyDivision = random.pick(.hash(groups: 2), .range(borders: ["c", "f"]))
-            banks = [try await cluster.keyspace("bank", division) { SQLiteMachine(SQLBank()) }]
+            let routing: KeyspaceRouting = random.pick(
+                .hash(groups: 2), .range(borders: ["c", "f"]))
+            banks = [try await cluster.keyspace("bank", routing) { SQLiteMachine(SQLBank()) }]
             fees = [try await cluster.keyspace("fees", .hash(groups: 1)) { Fees() }]
             marked = random.element(names) ?? ""
             let reader = Environment.spawn { [self] in await follow() }

@@ -22,10 +22,10 @@ class TransactionStage: @unchecked Sendable {
     private let deathPermille: Int
     private var deathsLeft = 12
 
-    /// - Parameter define: Defines the keyspace with this name and division.
+    /// - Parameter define: Defines the keyspace with this name and routing.
     init(
         _ plan: KraftTestKit.Plan, log: ((String) -> Void)?, borders: [[UInt8]], counting: [String],
-        evicts: Bool = false, define: (String, KeyDivision) throws -> KeyspaceDefinition
+        evicts: Bool = false, define: (String, KeyspaceRouting) throws -> KeyspaceDefinition
     ) {
         var plan = plan
         plan.nodes = plan.seed % 4 == 0 ? 5 : 3

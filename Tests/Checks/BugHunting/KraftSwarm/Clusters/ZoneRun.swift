@@ -33,7 +33,7 @@ extension SimulatedCluster {
         (policy.replaceAfter, policy.migrationsAtOnce) = (.seconds(10), 64)
         try await setPolicy(policy)
         let marks: SimulatedKeyspace<Marks> = try await keyspace(
-            "marks", KeyspaceRouting(.hash(groups: shape.groupCount)),
+            "marks", .hash(groups: shape.groupCount),
             settings: KeyspaceSettings(copies: shape.copies)
         ) { Marks() }
         for group in ledGroups

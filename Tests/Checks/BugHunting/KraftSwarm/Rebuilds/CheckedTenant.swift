@@ -23,7 +23,7 @@ final class CheckedTenant: @unchecked Sendable {
 
     let name: GroupName
     /// Nil while the keyspace doesn't exist.
-    private var division: KeyDivision?
+    private var routing: KeyspaceRouting?
     private let copies: Int
     private let cluster: SimulatedCluster
     private var keyspaces: [NodeID: Keyspace<Receipts>] = [:]
@@ -37,10 +37,10 @@ final class CheckedTenant: @unchecked Sendable {
         self.cluster = cluster
     }
 
-    var exists: Bool { division != nil }
+    var exists: Bool { routing != nil }
 
-    func create(_ division: KeyDivision, on nodes: [NodeID]) async throws {
-        self.division = division
+    func create(_ routing: KeyspaceRouting, on nodes: [NodeID]) async throws {
+        self.routing = routing
         await open(on: nodes)
         for _ in CheckedTenant.prefixes {
             try await write(through: nodes[0], timeout: .seconds(30))
@@ -50,7 +50,7 @@ final class CheckedTenant: @unchecked Sendable {
     func delete(through node: NodeID) async throws {
         try await cluster.node(node).deleteKeyspace(name.string, timeout: .seconds(30))
             .wait(timeout: .seconds(60))
-        division = nil
+        routing = nil
         keyspaces = [:]
         deleted += acknowledged
         acknowledged = []
@@ -58,12 +58,12 @@ final class CheckedTenant: @unchecked Sendable {
 
     /// Opens the keyspace on those of these nodes that run, if it exists.
     func open(on nodes: [NodeID]) async {
-        guard let division else { return }
+        guard let routing else { return }
         _ = await nodes.filter(cluster.simulation.isRunning).mapAtOnce { [self] node in
             let process: SimulatedProcess = cluster.process(of: node)
             do throws(KraftError) {
                 let opened: Keyspace<Receipts> = try await process.keyspace(
-                    name.string, division, copies: copies
+                    name.string, routing, copies: copies
                 ) { Receipts() }
                 if process.isRunning { keyspaces[node] = opened }
             } catch { cluster.simulation.note("node \(node) can't open \(name): \(error)") }

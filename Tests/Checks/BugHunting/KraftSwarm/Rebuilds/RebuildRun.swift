@@ -120,11 +120,11 @@ private final class RebuildRun: @unchecked Sendable {
     }
 
     private func create(_ tenant: CheckedTenant) async throws {
-        let division: KeyDivision =
+        let routing: KeyspaceRouting =
             random.chance(200)
             ? .hash(groups: 2) : .range(borders: ["h", "r"].filter { _ in random.chance(600) })
         try await tenant.create(
-            division, on: hosts.filter { !table.isRebuilt || !lost.contains($0) })
+            routing, on: hosts.filter { !table.isRebuilt || !lost.contains($0) })
     }
 
     private func begin(_ change: Change, of tenant: CheckedTenant) async throws -> ClusterPlan? {
