@@ -261,26 +261,6 @@ import Testing
         }
     }
 
-    @Test func `closures work in a cluster of format 7`() throws {
-        try SimulatedCluster.run(plan: Tickets.calm) {
-            $0.firstFormat = .withFootprints
-        } _: { cluster in
-            let tickets = try await cluster.keyspace("t", .range(borders: ["h"])) { Tickets() }
-            #expect(await tickets.on(1).formatNumber == 7)
-            _ = await Array(0..<8).mapAtOnce { task in
-                let caller = task < 2 ? tickets.onClient : tickets.on(cluster.nodes[task % 3])
-                try? await caller.transaction {
-                    let sum = try await $0.read("z/", in: caller)
-                    _ = try await caller.read("a")
-                    try $0.add(.init(key: "z/\(task)"), to: caller)
-                    try $0.add(.init(key: "a", amount: sum), to: caller)
-                }
-            }
-            let total = try await tickets.on(1).read("a")
-            #expect(total == 28)
-        }
-    }
-
     @Test func `of two closures that each read what the other writes, one sees the other`() throws {
         try Tickets.run { _, tickets in
             for round in 0..<10 {

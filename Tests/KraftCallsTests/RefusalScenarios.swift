@@ -54,16 +54,4 @@ import Testing
             #expect(error?.refusal(as: Tickets.Refusal.self) == .soldOut(left: 0))
         }
     }
-
-    @Test func `an earlier client gets only the text`() throws {
-        func answer(_ value: Int?) throws -> KeyspaceAnswer {
-            let reply = TransactionMark.reply(
-                for: CommandRefusal("sold out", value: value.map { $0 as any BinaryCodable }))
-            return .done(
-                try #require(ByteWriter.bytes(of: TransactionReply.refused(.step(1, reply: reply))))
-            )
-        }
-        #expect(try answer(7).get(nil) != answer(nil).get(nil))
-        #expect(try answer(7).withoutRefusalValue.get(nil) == answer(nil).get(nil))
-    }
 }

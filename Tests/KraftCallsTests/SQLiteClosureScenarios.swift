@@ -4,7 +4,7 @@ import KraftSQLite
 import KraftTestKit
 import Testing
 
-/// A command gives a key more rows than a vote of format 7 may read, and a query reads them one by one.
+/// A command gives a key thousands of rows, and a query reads them one by one.
 private struct Series: SQLiteModel {
     static let schema: String = "CREATE TABLE t (k TEXT, n INTEGER, PRIMARY KEY (k, n)) STRICT"
     static let keyColumns: [String: String] = ["t": "k"]
@@ -26,25 +26,18 @@ private struct Series: SQLiteModel {
 }
 
 @Suite struct SQLiteClosureScenarios {
-    @Test(arguments: [false, true])
-    func `only format 7 limits the rows that a closure reads`(isFormat7: Bool) throws {
-        try SimulatedCluster.run(plan: "1 nodes=3") {
-            if isFormat7 { $0.firstFormat = .withFootprints }
-        } _: { cluster in
+    @Test func `a closure reads thousands of rows`() throws {
+        try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
             let caller = try await cluster.keyspace("series", .range(borders: ["m"])) {
                 SQLiteMachine(Series())
             }.on(1)
             _ = try await caller.propose("a")
-            do {
-                let count: Int = try await caller.transaction {
-                    let count: Int = try await $0.read("a", in: caller).get()
-                    try $0.add("z", to: caller)
-                    return count
-                }
-                #expect(count == 6_000 && !isFormat7)
-            } catch {
-                #expect(isFormat7 && "\(error)".contains("too many rows"), "\(error)")
+            let count: Int = try await caller.transaction {
+                let count: Int = try await $0.read("a", in: caller).get()
+                try $0.add("z", to: caller)
+                return count
             }
+            #expect(count == 6_000)
         }
     }
 }

@@ -80,6 +80,7 @@ extension GroupService {
             try keyspace.validate(call.attempt, for: group.name, on: self)
         case .read(let query, let freshness, let epoch):
             call.read(freshness)
+            if call.attempt.ignoresLocks, call.attempt.closure == nil { throw .oldClosure }
             guard replica == .leader || replica == .follower && !call.needsLeader else {
                 throw .noSuchGroup(group.name)
             }
@@ -129,6 +130,7 @@ extension GroupService {
             let command = ByteReader.value(
                 TransactionCommand.self, of: attempt.payload, as: .command)
             guard let command else { throw undecodable }
+            guard !command.hasOldReads else { throw .oldClosure }
             guard table.rejection(to: command, for: route) != nil else { return }
             // The table may be old, or know of only one of the two groups between which keys have
             // moved.

@@ -218,19 +218,6 @@ final class GroupService: LoopServer, @unchecked Sendable {
         guard case .transact = call.attempt.work else {
             return propose(call.attempt.payload, call, slot)
         }
-        if host.format < .withReadChecks,
-            let share = call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) })?.share,
-            share.hasReads
-        {
-            let needed: FormatVersion =
-                share.steps.allSatisfy { $0.lock == .exclusive }
-                ? .withTransactionReads : .withReadChecks
-            guard host.format >= needed else {
-                let reason: String =
-                    "a transaction that reads needs format \(needed), but the cluster uses format \(host.format)"
-                return call.refused(KraftError(.unavailable, reason, group: call.group))
-            }
-        }
         if let error = rejectionOnDisk(of: call, in: slot) { return call.refused(error) }
         let prefix = keyspace(of: group)?.transactionPrefix ?? []
         propose(prefix.isEmpty ? call.attempt.payload : prefix + call.attempt.payload, call, slot)
@@ -377,10 +364,6 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private func time(for call: GroupCall, in slot: GroupSlot) -> GroupTime {
         let (time, now) = (host.time(of: slot), host.now)
         guard call.attempt.closure?.wantsReport == true else { return time }
-        guard host.format >= .withReadChecks else {
-            call.attempt.closure = nil
-            return time
-        }
         let clusterTime: GroupTime = host.inspect { $0.clusterTime(now: now) }
         call.attempt.answerTime = call.attempt.closure?.time ?? clusterTime
         return call.attempt.answerTime + (time - clusterTime)

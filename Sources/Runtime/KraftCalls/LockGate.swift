@@ -57,7 +57,7 @@ final class LockGate {
         switch call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) }) {
         case .prepare(let head, let share) where head.id.waitsInLine && call.attempt.tag == nil:
             let read: [KeyBytes] =
-                share.hasReadCheck ? share.steps.filter { $0.lock == .shared }.map(\.key) : []
+                share.hasReads ? share.steps.filter { $0.lock == .shared }.map(\.key) : []
             let keys: [KeyBytes] = share.exclusivePart.keys
             enter(
                 call, keys, group, locking: head.id, reading: read,
@@ -234,7 +234,7 @@ final class LockGate {
     /// Nil for a renewal. Its refusal has dropped the attempt's locks, which the coordinator must learn.
     private func beginInsisting(_ call: GroupCall, _ id: TransactionID) -> Insistence? {
         guard let share = call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) })?.share,
-            share.steps.last?.lock != .renewal, !share.hasReads || share.hasReadCheck
+            share.steps.last?.lock != .renewal
         else { return nil }
         let hasReservations: Bool =
             call.attempt.contact.flatMap(service.keyspace)?.stepEncoding == .marked

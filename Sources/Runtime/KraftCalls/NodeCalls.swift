@@ -78,6 +78,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     func replica(of group: GroupContact) -> ReplicaRole { service.replica(of: group) }
 
     var roundTime: Nanoseconds? { host.roundTime }
+    var isClient: Bool { false }
     var formatNumber: UInt16? { host.format.rawValue }
 
     func shouldRedirect(_ call: GroupCall) -> Bool {

@@ -1,6 +1,6 @@
 import KraftRouting
 
-/// What a query asks of a group, besides its answer, if a transaction's closure makes it. Needs format 8.
+/// What a query asks of a group, besides its answer, if a transaction's closure makes it.
 package struct ClosureQuery: Sendable {
     /// The attempt under whose locks the closure runs. The query doesn't wait for those.
     package var attempt: TransactionID?
@@ -66,19 +66,24 @@ package struct ReadReport: Hashable, Sendable {
         writer.write(raw: answer)
         return writer.bytes
     }
+}
 
-    /// The reverse of `reply(with:)`. There is no report before format 8.
-    package static func split(_ reply: UnsafeRawBufferPointer) -> (
-        report: ReadReport?, answer: [UInt8]
-    ) {
+/// A group's reply to a `ClosureQuery` that wants a report.
+package struct ReportedAnswer: Sendable {
+    package var report: ReadReport
+    /// The query's encoded answer.
+    package var answer: [UInt8]
+
+    /// The reverse of `ReadReport.reply(with:)`. Nil if the reply has no report.
+    package init?(reply: UnsafeRawBufferPointer) {
         var reader = ByteReader(reply)
         guard reader.skipTransactionMark(),
-            let protection = (try? reader.read(UInt8.self)).flatMap(Protection.init),
+            let protection = (try? reader.read(UInt8.self)).flatMap(ReadReport.Protection.init),
             let time = try? reader.read(UInt64.self), time < 1 << 48,
             let footprint = try? reader.readBlob()
-        else { return (nil, Array(reply)) }
-        var report = ReadReport(protection, footprint: Array(footprint))
+        else { return nil }
+        report = ReadReport(protection, footprint: Array(footprint))
+        answer = Array(reader.rest)
         report.time = GroupTime(milliseconds: time)
-        return (report, Array(reader.rest))
     }
 }

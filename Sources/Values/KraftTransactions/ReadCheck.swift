@@ -57,21 +57,18 @@ package struct ReadCheck {
     private var checkStart: Instant = .zero
     private var runStart: Instant = .zero
 
-    /// - Parameter run: The closure's commands, and then a step with the query and the answer of each read.
-    /// - Parameter reports: One for each read.
-    package init(_ run: Transaction, _ reports: [ReadReport], locksAllReads: Bool) {
+    /// - Parameter run: The closure's commands, and then a step for each read, whose command is the query.
+    /// - Parameter seen: One for each read.
+    package init(_ run: Transaction, _ seen: [ReportedAnswer], locksAllReads: Bool) {
         self.locksAllReads = locksAllReads
-        take(run, reports)
+        take(run, seen)
     }
 
-    private mutating func take(_ run: Transaction, _ reports: [ReadReport]) {
+    private mutating func take(_ run: Transaction, _ seen: [ReportedAnswer]) {
         commands = run
-        commands.steps.removeLast(reports.count)
-        reads = zip(run.steps.suffix(reports.count), reports).map { step, report in
-            guard let query = ReadStep(step)?.query, let answer = step.seenAnswer else {
-                preconditionFailure("each report belongs to a read")
-            }
-            return Read(key: step.key, query: query, answer: answer, report: report)
+        commands.steps.removeLast(seen.count)
+        reads = zip(run.steps.suffix(seen.count), seen).map { step, seen in
+            Read(key: step.key, query: step.command, answer: seen.answer, report: seen.report)
         }
         hasWidened = false
     }
@@ -113,10 +110,10 @@ package struct ReadCheck {
     /// - Parameter mayHaveShownKeys: Whether a read may have seen a key unchanged that this run writes, although
     ///   the attempt has locked the keys of the run's commands.
     package mutating func resume(
-        with run: Transaction, _ reports: [ReadReport], mayHaveShownKeys: Bool
+        with run: Transaction, _ seen: [ReportedAnswer], mayHaveShownKeys: Bool
     ) {
         let locked: Set<KeyBytes> = writtenKeys  // ordered: looked up only
-        take(run, reports)
+        take(run, seen)
         guard moment?.ahead == nil else { return }
         // Locks that are taken after the run's time would come too late for it.
         let hasAllLocks: Bool =
@@ -138,9 +135,7 @@ package struct ReadCheck {
     }
 
     /// - Parameter results: One for each of the `repetitions`. Nil if the group has refused the query.
-    package mutating func judge(
-        _ results: [(report: ReadReport, answer: [UInt8])?], at now: Instant
-    ) -> Verdict {
+    package mutating func judge(_ results: [ReportedAnswer?], at now: Instant) -> Verdict {
         var isStale: Bool = false
         var unlocked: [ReadReport.Protection] = []
         var latest: GroupTime = .zero

@@ -2,10 +2,10 @@ import KraftRouting
 
 /// The steps of a closure's transaction between its vote and its decision.
 extension TransactionCoordinator {
-    var isOfClosure: Bool { validator != nil || transaction.hasReadCheck }
+    var isOfClosure: Bool { transaction.hasReads }
 
-    /// Whether the attempt has all its locks, and the owner must call one of the four methods below. With a
-    /// `ReadCheck`, that is so after each vote. Otherwise a read was stale.
+    /// Whether the attempt has all its locks, and the owner must call one of the four methods below. That is so
+    /// after each vote on which all groups have said yes.
     package var awaitsOwner: Bool { stage == .awaitingOwner }
 
     /// Whether a group has refused commands of the closure. Their locks then don't keep other closures from reading.
@@ -36,13 +36,13 @@ extension TransactionCoordinator {
     /// is too much together with the locked keys.
     package mutating func resume(with next: Transaction, _ router: some KeyOwners) -> [Order]? {
         precondition(awaitsOwner, "the attempt has kept no locks")
-        var whole: Transaction = validator?.resume(transaction, in: parts, with: next) ?? next
+        var whole: Transaction = next
         // The other keys are still locked with the last run's commands. Preparing them again drops those.
         let unfenced: [KeyBytes] = next.steps.filter { !$0.isFence }.map(\.key)
         var keys = Set(unfenced)  // ordered: looked up only
         for index in parts.indices.dropFirst() where !isFence(index) {
             for key in parts[index].keys where keys.insert(key).inserted {
-                whole.add(validator == nil ? .absent : .exclusive, on: key)
+                whole.add(.absent, on: key)
             }
         }
         guard let primary, whole.partCount < Transaction.partLimit else { return nil }
@@ -68,19 +68,5 @@ extension TransactionCoordinator {
     package mutating func abandon() -> [Order] {
         hasAnswered = true
         return retry()
-    }
-
-    mutating func checkReads() -> [Order] {
-        switch validator?.judge(&transaction, by: parts) {
-        case .unsupported(let error): return fail(.failed(error)) + release()
-        case .needsMoreLocks where validator?.mayVoteAgain == true:
-            return send(to: parts.indices.dropFirst().filter { !isFence($0) })
-        case .needsMoreLocks: return release()
-        case .stale where validator?.mayKeepLocks == false: return release()
-        case .stale, nil:
-            stage = .awaitingOwner
-            return []
-        case .valid: return proceed()
-        }
     }
 }

@@ -67,8 +67,6 @@ package struct TransactionCoordinator: Hashable, Sendable {
     let isInSession: Bool
     let isBulk: Bool
     var hasFences: Bool
-    /// Nil unless the groups repeat the transaction's queries.
-    var validator: ReadValidator?
     /// Whether the attempt's reads have yet to be found true.
     var hasUncheckedReads: Bool = false
     /// The keys that the attempt has locked in its previous vote.
@@ -126,7 +124,6 @@ package struct TransactionCoordinator: Hashable, Sendable {
         (self.transaction, self.isInSession) = (transaction, isInSession)
         (self.isRepeated, isBulk) = (isRepeated, transaction.isBulk)
         precondition(!isBulk || !isInSession, "a session's outcome must fit into one command")
-        validator = transaction.hasReads && !transaction.hasReadCheck ? ReadValidator() : nil
         // A caller's session is in the keyspace whose keys aren't qualified.
         func precedes(_ a: KeyBytes, _ b: KeyBytes) -> Bool {
             a.isQualified == b.isQualified ? a.precedes(b) : b.isQualified
@@ -191,7 +188,6 @@ package struct TransactionCoordinator: Hashable, Sendable {
         guard let pieces else { return answer(.failed(TransactionCoordinator.tooManyKeys)) }
         (parts, isDoomed, isClean, rejection) = (pieces, false, true, nil)
         (replySizeBytes, window) = (0, PieceWindow())
-        validator? = ReadValidator()
         (hasUncheckedReads, renewedKeys, round) = (isOfClosure, [], 0)
         if parts.count == 1, !hasUncheckedReads {
             stage = .atomic
@@ -295,7 +291,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         share.allowsBulk = transaction.allowsBulk
         if isOfClosure, let key = parts[index].keys.first {
             let isRenewal: Bool = parts[index].keys.contains(where: renewedKeys.contains)
-            let lock: ReadStep.Lock = validator != nil ? .exclusive : isRenewal ? .renewal : .absent
+            let lock: ReadStep.Lock = isRenewal ? .renewal : .absent
             if lock != .absent || share.steps.last?.lock != .absent { share.add(lock, on: key) }
         }
         return share
@@ -450,7 +446,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
             return isDoomed ? release() : askForEarlierRefusals()
         }
         guard !isDoomed, let head else { return release() }
-        if hasUncheckedReads { return checkReads() }
+        if hasUncheckedReads {
+            stage = .awaitingOwner
+            return []
+        }
         if hasFences, !uncheckedFences.isEmpty { return send(to: uncheckedFences) }
         if isInSession { return conclude(.done(replies + [head.id.receipt])) }
         if hasTurnOnly { parts.removeFirst() }

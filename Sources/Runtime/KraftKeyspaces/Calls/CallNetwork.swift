@@ -29,6 +29,8 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// How long a group may take to commit. Nil if the network doesn't measure that; the caller
     /// then uses its own measurements.
     var roundTime: Nanoseconds? { get }
+    /// Whether the caller is a program outside the cluster.
+    var isClient: Bool { get }
     /// The number of the format that the cluster uses. Nil in a client, which doesn't know it.
     var formatNumber: UInt16? { get }
 
@@ -118,6 +120,7 @@ extension CallNetwork {
     package func line(of group: GroupContact) -> NodeID? { nil }
     package func replica(of group: GroupContact) -> ReplicaRole { .absent }
     package var roundTime: Nanoseconds? { nil }
+    package var isClient: Bool { true }
     package var formatNumber: UInt16? { nil }
     package func shouldRedirect(_ call: GroupCall) -> Bool { false }
     package func serve(_ call: GroupCall) { preconditionFailure("there is no replica here") }

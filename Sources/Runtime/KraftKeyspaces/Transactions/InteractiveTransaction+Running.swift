@@ -84,7 +84,7 @@ extension InteractiveTransaction {
                 run.fences = parts.fences
                 run.whenStale = { then(.stale(LockedAttempt($0, $1, parts, at: $2))) }
             }
-            let reports: [ReadReport]? = parts.reports
+            let seen: [ReportedAnswer] = parts.commands.compactMap(\.seen)
             if let locked, isHeld {
                 watch(locked.run)
                 // With a partition key, a command may write keys that its earlier self hasn't locked.
@@ -93,7 +93,7 @@ extension InteractiveTransaction {
                     || parts.keyspaces.contains { $0.table.partitionKey.isDeclared }
                 if locked.parts.keyspaces.count == parts.keyspaces.count,
                     locked.run.resume(
-                        with: encoded, reports, mayHaveShownKeys: mayHaveShownKeys,
+                        with: encoded, seen, mayHaveShownKeys: mayHaveShownKeys,
                         then: { then(.outcome($0)) })
                 {
                     return
@@ -101,10 +101,9 @@ extension InteractiveTransaction {
                 locked.run.abandon()
             }
             // A client's token must allow the lock on each read, whether or not that is needed.
-            var check: ReadCheck? = reports.flatMap { reports in
-                let locksAll: Bool = locked != nil || caller.network.formatNumber == nil
-                return reports.isEmpty ? nil : ReadCheck(encoded, reports, locksAllReads: locksAll)
-            }
+            let locksAll: Bool = locked != nil || caller.network.isClient
+            var check: ReadCheck? =
+                seen.isEmpty ? nil : ReadCheck(encoded, seen, locksAllReads: locksAll)
             let run: TransactionRun = parts.makeRun(
                 check?.transaction() ?? encoded, nil, isRepeated: false)
             run.readCheck = check
@@ -114,13 +113,5 @@ extension InteractiveTransaction {
                 then(.outcome($0))
             }
         }
-    }
-}
-
-extension SpanningTransaction {
-    /// One for each read. Nil if a node hasn't sent one, because the cluster lacks format 8.
-    fileprivate var reports: [ReadReport]? {
-        let reports: [ReadReport] = commands.compactMap(\.report)
-        return reports.count == commands.count { $0.seenAnswer != nil } ? reports : nil
     }
 }

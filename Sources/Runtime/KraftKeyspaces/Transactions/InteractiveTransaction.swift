@@ -18,8 +18,6 @@ public final class InteractiveTransaction: Sendable {
         }
     }
 
-    private typealias Reported = (report: ReadReport?, answer: [UInt8])
-
     private struct State {
         var commands = SpanningTransaction()
         var reads: [SpanningTransaction.Command] = []
@@ -57,23 +55,19 @@ public final class InteractiveTransaction: Sendable {
         }
         var writer = ByteWriter()
         query.encode(into: &writer)
-        let (report, bytes) = try await ask(writer.bytes, on: key, in: keyspace.onLoop)
-        guard let answer = ByteReader.value(Schema.Answer.self, of: bytes, as: .reply) else {
+        let seen: ReportedAnswer = try await ask(writer.bytes, on: key, in: keyspace.onLoop)
+        guard let answer = ByteReader.value(Schema.Answer.self, of: seen.answer, as: .reply) else {
             throw KraftError(.badRequest, "the query's answer can't be decoded")
         }
-        try note(
-            ReadStep(query: writer.bytes).command, on: key, in: keyspace.onLoop, answer: bytes,
-            report)
+        try note(writer.bytes, on: key, in: keyspace.onLoop, seen)
         return answer
     }
 
     private func ask(_ query: [UInt8], on key: [UInt8], in keyspace: LoopKeyspace)
-        async throws(KraftError) -> Reported
+        async throws(KraftError) -> ReportedAnswer
     {
         let closure = ClosureQuery(under: locked?.id, wantsReport: true, at: locked?.time)
-        @Sendable func ask(isLocal: Bool) async -> Result<
-            Reported, KraftError
-        > {
+        @Sendable func ask(isLocal: Bool) async -> Result<ReportedAnswer, KraftError> {
             let call = AwaitedGroupCall()
             let timeout: Nanoseconds = call.readForClosure(
                 query, closure, isLocal: isLocal, within: Nanoseconds(deadline.timeLeft))
@@ -81,13 +75,16 @@ public final class InteractiveTransaction: Sendable {
                 let reply: [UInt8] = try await call.reply(by: keyspace.caller) {
                     keyspace.caller.start(call, to: .key(key), in: keyspace.table, timeout: timeout)
                 }
-                return .success(reply.withUnsafeBytes(ReadReport.split))
+                guard let seen = reply.withUnsafeBytes({ ReportedAnswer(reply: $0) }) else {
+                    return .failure(.oldNode)
+                }
+                return .success(seen)
             } catch { return .failure(error) }
         }
         guard let locked else { return try await ask(isLocal: false).get() }
-        let result: Result<Reported, KraftError> = await LockedAttempt.withoutCurrent {
+        let result: Result<ReportedAnswer, KraftError> = await LockedAttempt.withoutCurrent {
             guard locked.mayReadLocally, case .success(let local) = await ask(isLocal: true),
-                local.report?.protection == .locked
+                local.report.protection == .locked
             else { return await ask(isLocal: false) }
             return .success(local)
         }
@@ -95,8 +92,7 @@ public final class InteractiveTransaction: Sendable {
     }
 
     private func note(
-        _ step: [UInt8], on key: [UInt8], in keyspace: LoopKeyspace, answer: [UInt8],
-        _ report: ReadReport?
+        _ query: [UInt8], on key: [UInt8], in keyspace: LoopKeyspace, _ seen: ReportedAnswer
     ) throws(KraftError) {
         try state.withLock { state throws(KraftError) in
             try state.checkOpen()
@@ -116,14 +112,11 @@ public final class InteractiveTransaction: Sendable {
             }
             guard
                 !state.reads.contains(where: {
-                    $0.keyspace == index && $0.bytes == step && $0.seenAnswer == answer
+                    $0.keyspace == index && $0.bytes == query && $0.seen?.answer == seen.answer
                 })
             else { return }
             guard state.reads.count < Transaction.partLimit else { throw .tooManyParts }
-            state.reads.append(
-                .init(
-                    keyspace: index, key: key, bytes: step,
-                    seenAnswer: answer, report: report))
+            state.reads.append(.init(keyspace: index, key: key, bytes: query, seen: seen))
         }
     }
 

@@ -91,14 +91,13 @@ public struct SpanningTransaction: Sendable {
         /// An index into `keyspaces`.
         var keyspace: Int
         var key: [UInt8]
+        /// The encoded command, or the query of a read.
         var bytes: [UInt8]
         /// For the message of a `conflict` error. Nil for a read.
         var replyType: (any (BinaryCodable & Sendable).Type)?
         var fence: Fence?
-        /// See `Transaction.Step.seenAnswer`.
-        var seenAnswer: [UInt8]?
-        /// Of a read. Nil before format 8.
-        var report: ReadReport?
+        /// What the closure has seen, if this is a read.
+        var seen: ReportedAnswer?
     }
 
     var keyspaces: [LoopKeyspace] = []
@@ -305,9 +304,6 @@ public struct SpanningTransaction: Sendable {
             transaction.add(
                 command.bytes, on: command.keyspace == 0 ? key : name,
                 isFence: guardsKeys && command.fence != nil)
-            if let answer = command.seenAnswer {
-                transaction.steps[transaction.steps.count - 1].seenAnswer = answer
-            }
         }
         guard commands.count <= Transaction.partLimit,
             transaction.sizeBytes <= Transaction.sizeLimitBytes

@@ -29,21 +29,21 @@ final class LockedAttempt: Sendable {
     let id: TransactionID
     /// The commands and reads whose keys are locked.
     let parts: SpanningTransaction
-    /// The time for which the closure reads. Nil before format 8.
-    let time: GroupTime?
+    /// The time for which the closure reads.
+    let time: GroupTime
     /// See `GroupCall.readForClosure`.
     let mayReadLocally: Bool
     private let state = Mutex(State())
 
     init(
         _ run: TransactionRun, _ id: TransactionID, _ parts: SpanningTransaction,
-        at time: GroupTime?
+        at time: GroupTime
     ) {
         self.run = run
         self.id = id
         self.parts = parts
         self.time = time
-        mayReadLocally = time != nil && !run.coordinator.isRenewed
+        mayReadLocally = !run.coordinator.isRenewed
     }
 
     private var caller: Caller { parts.keyspaces[0].caller }
@@ -100,7 +100,7 @@ final class LockedAttempt: Sendable {
     }
 
     func yield(to other: SpanningTransaction) {
-        for command in other.commands where command.seenAnswer == nil && command.fence == nil {
+        for command in other.commands where command.seen == nil && command.fence == nil {
             yield(toWriteOf: command.key, in: other.keyspaces[command.keyspace].table)
         }
     }

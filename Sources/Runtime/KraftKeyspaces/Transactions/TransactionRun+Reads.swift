@@ -1,17 +1,14 @@
 /// Drives a closure's transaction while its attempt has all locks: repeats the reads, and executes the verdict
 /// of the `ReadCheck`.
 extension TransactionRun {
-    private typealias Repetition = (report: ReadReport, answer: [UInt8])
-
     private var now: Instant { caller.network.now }
 
     func checkReads() {
-        guard let id = coordinator.attempt else { preconditionFailure("an attempt has the locks") }
+        guard let id = coordinator.attempt, let (reads, time) = readCheck?.repetitions(at: now)
+        else { preconditionFailure("an attempt of a closure has the locks") }
         lockedSince = lockedSince ?? now
-        // In format 7, the groups have checked the reads, and have found one stale.
-        guard let (reads, time) = readCheck?.repetitions(at: now) else { return rerun(at: nil) }
         guard !reads.isEmpty else { return judge([]) }
-        var results: [Repetition?] = Array(repeating: nil, count: reads.count)
+        var results: [ReportedAnswer?] = Array(repeating: nil, count: reads.count)
         var missingCount: Int = reads.count
         var hasFailed: Bool = false
         for (index, read) in reads.enumerated() {
@@ -19,7 +16,7 @@ extension TransactionRun {
             repeatRead(read, query, isLocal: read.hasLock && !coordinator.isRenewed) {
                 [self] outcome in
                 switch outcome {
-                case .success((let report?, let answer)): results[index] = (report, answer)
+                case .success(let answer?): results[index] = answer
                 // The next run gets this error itself.
                 case .failure(let error) where error.code == .badRequest: break
                 default: hasFailed = true
@@ -35,11 +32,11 @@ extension TransactionRun {
     /// - Parameter isLocal: Whether to try any replica first: see `GroupCall.readForClosure`.
     private func repeatRead(
         _ read: ReadCheck.Read, _ query: ClosureQuery, isLocal: Bool,
-        then: @escaping (Result<(report: ReadReport?, answer: [UInt8]), KraftError>) -> Void
+        then: @escaping (Result<ReportedAnswer?, KraftError>) -> Void
     ) {
         let call = ClosureCall { [self] outcome in
-            let result = outcome.map { ReadReport.split($0.reply) }
-            guard isLocal, (try? result.get())?.report?.protection != .locked else {
+            let result = outcome.map { ReportedAnswer(reply: $0.reply) }
+            guard isLocal, (try? result.get())?.report.protection != .locked else {
                 return then(result)
             }
             repeatRead(read, query, isLocal: false, then: then)
@@ -51,20 +48,20 @@ extension TransactionRun {
         caller.start(call, to: .key(key), in: lane.table, timeout: timeout)
     }
 
-    private func judge(_ results: [Repetition?]) {
+    private func judge(_ results: [ReportedAnswer?]) {
         switch readCheck?.judge(results, at: now) {
         case .valid(let start) where start > now:
             guard start < deadline else { return perform(coordinator.retry()) }
             caller.network.after(Duration(start - now)) { [self] in perform(coordinator.proceed()) }
         case .valid: perform(coordinator.proceed())
         case .needsMoreLocks:
-            if !hasTime || !voteAgain(on: nil) { perform(coordinator.retry()) }
+            if !hasTime || !voteAgain() { perform(coordinator.retry()) }
         case .stale(let time): rerun(at: time)
         case .spent, nil: perform(coordinator.retry())
         }
     }
 
-    private func rerun(at time: GroupTime?) {
+    private func rerun(at time: GroupTime) {
         guard let id = coordinator.attempt else { return }
         // Cleaners are about to end this attempt, or have done so. The next one gets more time.
         guard id.isSlow || !isSlow else { return perform(coordinator.retry()) }
@@ -80,23 +77,21 @@ extension TransactionRun {
 
     /// Goes on with the program's next run. Returns false if that needs a run of its own.
     ///
-    /// - Parameter reports: One for each read. Nil before format 8.
+    /// - Parameter seen: One for each read.
     /// - Parameter mayHaveShownKeys: See `ReadCheck.resume`.
     func resume(
-        with run: Transaction, _ reports: [ReadReport]?, mayHaveShownKeys: Bool,
+        with run: Transaction, _ seen: [ReportedAnswer], mayHaveShownKeys: Bool,
         then: @escaping (Transaction.Outcome) -> Void
     ) -> Bool {
         noteSlowness()
-        guard (reports == nil) == (readCheck == nil) else { return false }
         readCheck?.resume(
-            with: run, reports ?? [],
-            mayHaveShownKeys: mayHaveShownKeys || coordinator.hasRefusedCommands)
+            with: run, seen, mayHaveShownKeys: mayHaveShownKeys || coordinator.hasRefusedCommands)
         self.then = then
-        return voteAgain(on: run)
+        return voteAgain()
     }
 
-    private func voteAgain(on run: Transaction?) -> Bool {
-        guard let next = readCheck?.transaction(orOn: coordinator.primary) ?? run,
+    private func voteAgain() -> Bool {
+        guard let next = readCheck?.transaction(orOn: coordinator.primary),
             let orders = coordinator.resume(with: next, span)
         else { return false }
         waitsInLine = true

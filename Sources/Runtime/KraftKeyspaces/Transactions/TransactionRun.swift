@@ -23,11 +23,11 @@ final class TransactionRun: @unchecked Sendable {
     private let session: SessionTag?
     /// The reads for the steps that are fences, by those steps' commands.
     var fences: [(command: [UInt8], fence: Fence)] = []
-    /// Nil unless this is a closure's transaction in format 8.
+    /// Nil unless this is a closure's transaction, and the closure has read something.
     @exclusivity(unchecked) var readCheck: ReadCheck?
     /// Is called instead of `then` if a read is stale, with the attempt and the time for the next run. It must lead
     /// to `resume` or `abandon`.
-    var whenStale: ((TransactionRun, TransactionID, GroupTime?) -> Void)?
+    var whenStale: ((TransactionRun, TransactionID, GroupTime) -> Void)?
     /// When the present attempt first had all its locks.
     var lockedSince: Instant?
     /// Is called if an attempt that doesn't queue meets a lock.

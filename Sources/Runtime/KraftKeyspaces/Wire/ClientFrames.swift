@@ -70,7 +70,7 @@ package struct ClientHello: Codable, BinaryCodable {
     package var version = ClientHello.currentVersion
     package var clusterID: String
     package var token: String?
-    /// Nil from clients before format 7, which don't say which queries go to all groups.
+    /// Whether the client says which queries go to all groups. See `refusal` for those that don't.
     package var marksQueries: Bool? = true
 
     package init(clusterID: String, token: String? = nil) {

@@ -104,18 +104,6 @@ package enum KeyspaceAnswer: BinaryCodable {
             ))
     }
 
-    /// The answer to a step of a transaction for a client before format 7, which would show a value as text.
-    package var withoutRefusalValue: KeyspaceAnswer {
-        guard case .done(let bytes) = self,
-            case .refused(.step(let index, let reply)) = ByteReader.value(
-                TransactionReply.self, of: bytes, as: .reply),
-            let refusal = TransactionMark.refusal(in: reply)
-        else { return self }
-        let text: [UInt8] = TransactionMark.reply(for: refusal.withoutValue)
-        return .done(
-            ByteWriter.bytes(of: TransactionReply.refused(.step(index, reply: text))) ?? bytes)
-    }
-
     package func get(_ group: GroupName?) throws(KraftError) -> [UInt8] {
         switch self {
         case .done(let bytes): return bytes
