@@ -73,12 +73,12 @@ final class CallStage: @unchecked Sendable {
 
     /// Runs a scenario once all groups have leaders and keep track of their keys.
     static func run(
-        seed: UInt64 = 1, isOldestFormat: Bool = false, more: [KeyspaceDefinition] = [],
+        seed: UInt64 = 1, more: [KeyspaceDefinition] = [],
         sourceLocation: SourceLocation = #_sourceLocation,
         _ scenario: @escaping @Sendable (CallStage) async throws -> Void
     ) throws {
         var plan = KraftTestKit.Plan(seed: seed)
-        (plan.nodes, plan.options.beginsWithOldestFormat) = (3, isOldestFormat)
+        plan.nodes = 3
         let keyspaces = [
             try KeyspaceDefinition("accounts", .init(division)) { CallAccounts() },
             try KeyspaceDefinition("debts", .hash(groups: 2)) { CallAccounts() },

@@ -122,8 +122,7 @@ private final class CallerSearch: @unchecked Sendable {
     @Test func `a command is applied once, or refused for good, or said to be unknown`() throws {
         let (search, seeds) = (CallerSearch(), SearchSize.current == .short ? 6 : 30)
         for seed in 1...UInt64(seeds) {
-            // The oldest format has no brief sessions.
-            try CallStage.run(seed: seed, isOldestFormat: seed % 3 == 0, search.run)
+            try CallStage.run(seed: seed, search.run)
         }
         let (counts, repetitions) = (search.counts, search.repetitions)
         #expect(Set(counts.keys) == [nil, .outcomeUnknown, .unavailable], "\(counts)")

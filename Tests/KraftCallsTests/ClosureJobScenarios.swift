@@ -10,11 +10,9 @@ private struct Shop {
 
     let stage: CallStage
 
-    static func run(
-        isOldestFormat: Bool = false, _ scenario: @escaping @Sendable (Shop) async throws -> Void
-    ) throws {
+    static func run(_ scenario: @escaping @Sendable (Shop) async throws -> Void) throws {
         let queues = try KeyspaceDefinition("queues", .hash(groups: 2)) { QueueShard() }
-        try CallStage.run(isOldestFormat: isOldestFormat, more: [queues]) {
+        try CallStage.run(more: [queues]) {
             try await scenario(Shop(stage: $0))
         }
     }
@@ -119,9 +117,9 @@ private struct Shop {
         }
     }
 
-    @Test(arguments: [1, nil] as [NodeID?], [false, true])
-    func `a list of commands obeys the queue's limits`(node: NodeID?, isOldestFormat: Bool) throws {
-        try Shop.run(isOldestFormat: isOldestFormat) { shop in
+    @Test(arguments: [1, nil] as [NodeID?])
+    func `a list of commands obeys the queue's limits`(node: NodeID?) throws {
+        try Shop.run { shop in
             try await shop.configure { $0.rateLimit = .init(capacity: 3, refillRate: 0) }
             func enqueue(count: Int) async -> KraftError? {
                 await shop.stage.error {
@@ -137,20 +135,6 @@ private struct Shop {
             #expect(await enqueue(count: 2)?.code == .overloaded)
             #expect(await enqueue(count: 1) == nil)
             #expect(try await shop.payloads().count == 3)
-        }
-    }
-
-    @Test(arguments: [1, nil] as [NodeID?])
-    func `before format 8, a closure's job stays out of the log`(node: NodeID?) throws {
-        try Shop.run(isOldestFormat: true) { shop in
-            let queues: Keyspace<QueueShard> = shop.queues(on: node)
-            let error: KraftError? = await shop.stage.error {
-                try await queues.transaction(timeout: .seconds(1)) {
-                    try $0.enqueue(JobRequest(1), to: "mail", in: queues)
-                }
-            }
-            #expect(error?.code == .unavailable)
-            #expect(error?.message.contains("needs format 8") == true, "\(error as Any)")
         }
     }
 }

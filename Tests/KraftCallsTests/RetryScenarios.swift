@@ -55,13 +55,9 @@ struct RetryScenarios {
         }
     }
 
-    /// The second is what nodes of format 3 answer.
-    @Test(arguments: [nil, KraftError(.staleRoute, "the keys aren't those of the group")])
-    func `a node that knows only half of a split doesn't double a transaction`(refusal: KraftError?)
-        throws
-    {
+    @Test func `a node that knows only half of a split doesn't double a transaction`() throws {
         try CallStage.run { stage async throws in
-            #expect(try await transactAcrossSplit(stage, refusal: refusal) == [1])
+            #expect(try await transactAcrossSplit(stage, refusal: nil) == [1])
             #expect(try await stage.accounts(on: 1).read(.balance("a")) == 1)
         }
     }

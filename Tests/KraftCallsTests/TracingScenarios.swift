@@ -128,7 +128,7 @@ extension CallStage {
         #expect(kept == [11, 12])
     }
 
-    @Test func `a node of format 4 reads a request that has a trace`() throws {
+    @Test func `a trace follows its request`() throws {
         var request = KeyspaceRequest(
             try GroupName(checking: "a.1"),
             .propose(command: [1], session: 0, sequence: 0, epoch: 1), timeout: .seconds(1))
@@ -138,11 +138,9 @@ extension CallStage {
         request.writeWithTrace(to: &writer)
         #expect(writer.bytes.starts(with: plain))
         try writer.bytes.withUnsafeBytes {
-            var (earlier, present) = (ByteReader($0), ByteReader($0))
-            let (ignored, read) = (
-                try KeyspaceRequest(from: &earlier), try KeyspaceRequest(withTrace: &present)
-            )
-            #expect(ignored.group == "a.1" && read.trace == request.trace)
+            var reader = ByteReader($0)
+            let read = try KeyspaceRequest(withTrace: &reader)
+            #expect(read.group == "a.1" && read.trace == request.trace)
         }
     }
 }

@@ -183,8 +183,3 @@ extension Engine {
         table.division == nil ? slots : slots(namedAfter: table.name)
     }
 }
-
-extension PeerStatus {
-    /// Whether the peer runs a release from before format 4, which doesn't know `ClusterCall`.
-    package var isEarlierRelease: Bool { newestFormat.map { $0 < .withPeerCalls } ?? false }
-}

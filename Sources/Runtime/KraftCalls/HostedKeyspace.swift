@@ -45,8 +45,6 @@ package class HostedKeyspace: @unchecked Sendable {
     package var acceptsClients: Bool { true }
     /// Whether a group's name tells that the group belongs to this keyspace.
     package var namesItsGroups: Bool { true }
-    /// Whether nodes with wire format 3 forward the keyspace's requests as `EarlierCalls`.
-    var usesEarlierCalls: Bool { false }
     /// The keyspace's wrapped machine; nil if it can't migrate.
     package final var migratingType: (any MigratingState.Type)? { traits.wrapper }
     /// Nil unless the machine is Kraft's own.
@@ -342,7 +340,6 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
 
     package override var acceptsClients: Bool { false }
     package override var namesItsGroups: Bool { table.division != nil }
-    override var usesEarlierCalls: Bool { table.division == nil }
 
     /// Only a cache asks for views. Its store copies the whole index of its keys.
     override func copyTime(of box: MachineBox) -> Nanoseconds? {

@@ -4,13 +4,13 @@
 /// Loop-confined.
 ///
 /// A message consists of the byte 4 for a request or 5 for its answer, the request's number (8
-/// bytes, little-endian), and a `KeyspaceRequest` or `KeyspaceAnswer`. Since wire format 4, an
+/// bytes, little-endian), and a `KeyspaceRequest` or `KeyspaceAnswer`. An
 /// answer goes on with the group's leader (4 bytes) and an index (8 bytes).
 ///
-/// In format 4, a command has the byte 6 and a compact encoding (`writeBrief`). If it succeeds, its
+/// A command has the byte 6 and a compact encoding (`writeBrief`). If it succeeds, its
 /// answer has the byte 7, the number, the leader, the index and the reply.
 ///
-/// In format 5, the byte 8 asks a node to relay a request. The number is followed by its receiver
+/// The byte 8 asks a node to relay a request. The number is followed by its receiver
 /// (4 bytes).
 final class KeyspacePort: LoopServer, @unchecked Sendable {
     /// The first byte of a message.
@@ -102,26 +102,10 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         }
     }
 
-    /// Sends a request in the encoding that the cluster's format allows. False if it wasn't sent.
+    /// Sends a request in the shortest encoding that it has. False if it wasn't sent.
     private func send(_ request: KeyspaceRequest, _ number: UInt64, to node: NodeID) -> Bool {
-        if host.speaksEarlierCalls, !request.isOfCluster,
-            keyspaces.host(forGroup: request.group)?.usesEarlierCalls == true
-        {
-            // A node that is still starting wouldn't answer. It advertises its HTTP port once it
-            // has started.
-            guard host.peers.contains(where: { $0.node == node && $0.info.contains("http=") }),
-                let message = EarlierCalls.message(request, number)
-            else { return false }
-            return host.sendToServer(of: node, message)
-        }
-        // Nodes of format 3 may give no answer.
-        if host.speaksEarlierCalls, request.isOfCluster,
-            host.peers.contains(where: { $0.node == node && $0.isEarlierRelease })
-        {
-            return false
-        }
         var writer = head(.briefRequest, number)
-        if host.speaksEarlierCalls || !request.trace.isEmpty || !request.writeBrief(to: &writer) {
+        if !request.trace.isEmpty || !request.writeBrief(to: &writer) {
             writer = head(.request, number)
             request.writeWithTrace(to: &writer)
         }
@@ -195,20 +179,15 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
                 var answer = NodeAnswer(.done([UInt8](reply)), leader: leader.isNone ? nil : leader)
                 answer.index = LogIndex(index)
                 settle(number, answer)
-            case EarlierCalls.requestMark:
-                guard let request = try? EarlierCalls.request(from: &reader) else { return }
-                serveEarlier(request, number, for: node)
             case Mark.answer.rawValue where asked[number]?.node == node:
                 reader.content = .reply
-                guard let content = try? KeyspaceAnswer(from: &reader) else { return }
-                let leader = NodeID((try? reader.read(UInt32.self)) ?? 0)
+                guard let content = try? KeyspaceAnswer(from: &reader),
+                    let leader = try? NodeID(reader.read(UInt32.self)),
+                    let index = try? reader.read(UInt64.self)
+                else { return }
                 var answer = NodeAnswer(content, leader: leader.isNone ? nil : leader)
-                answer.index = LogIndex((try? reader.read(UInt64.self)) ?? 0)
+                answer.index = LogIndex(index)
                 settle(number, answer)
-            case EarlierCalls.answerMark where asked[number]?.node == node:
-                let table = asked[number].flatMap { keyspaces.host(forGroup: $0.group)?.table }
-                guard let answer = try? EarlierCalls.answer(from: &reader, table) else { return }
-                settle(number, NodeAnswer(answer))
             default: break
             }
         }
@@ -243,22 +222,6 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         }
         guard let receiver else { return keyspaces.answer(request, on: host, then: finish) }
         ask(receiver, request, mayRelay: false, then: finish)
-    }
-
-    /// Like `serve`, for a request in the legacy encoding of format 3.
-    private func serveEarlier(_ request: KeyspaceRequest, _ number: UInt64, for node: NodeID) {
-        guard let keyspace = keyspaces.host(forGroup: request.group), keyspace.usesEarlierCalls
-        else {
-            return
-        }
-        keyspaces.answer(request, on: host) { [host, keyspaces] answer in
-            let message = EarlierCalls.message(answer.content, to: request, number, keyspace.table)
-            {
-                keyspaces.calls(at: 0)?.service.claims(in: keyspace) ?? []
-            }
-            // If this fails, the other node will notice the lost connection or reach its deadline.
-            _ = host.sendToServer(of: node, message)
-        }
     }
 
     // MARK: LoopServer

@@ -43,10 +43,7 @@ final class LockGate {
     func concerns(_ call: GroupCall, _ group: GroupContact) -> Bool {
         if !lines.isEmpty, lines[group.name] != nil { return true }
         guard case .transact = call.attempt.work else { return false }
-        // In wire format 3, commands from other nodes can't join a queue, so a queue would starve
-        // them.
         return TransactionCommand.waitsInLine(call.attempt.payload)
-            && !service.host.speaksEarlierCalls
     }
 
     /// Proposes a command for a group that is led here, now or later.

@@ -65,7 +65,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     }
 
     func line(of group: GroupContact) -> NodeID? {
-        guard !host.speaksEarlierCalls, let leader = host.leader(of: group.name),
+        guard let leader = host.leader(of: group.name),
             leader != port.node, host.isAlive(leader)
         else { return nil }
         return leader
@@ -96,10 +96,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     }
 
     func sessionStart(in group: GroupContact) -> SessionStart {
-        if let startTime = host.sessionStartTime { return .brief(startTime: startTime) }
-        // The legacy messages of format 3 can't carry an ordinary command's session.
-        return service.keyspace(of: group)?.usesEarlierCalls == true && host.speaksEarlierCalls
-            ? .impossible : .opened
+        host.sessionStartTime.map { .brief(startTime: $0) } ?? .opened
     }
 
     var evictsSomeKeys: Bool { host.inspect { $0.evicts } }

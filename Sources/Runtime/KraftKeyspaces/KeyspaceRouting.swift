@@ -8,8 +8,7 @@
 /// let ring = KeyspaceRouting.consistentHash(weights: [1, 1, 2])
 /// ```
 public struct KeyspaceRouting: Hashable, Sendable {
-    /// What nodes tell clients. `range` and `hash` have the encoding of `KeyDivision`, which is all
-    /// that earlier clients know.
+    /// What nodes tell clients.
     package enum Form: Hashable, Codable, BinaryCodable {
         case range(borders: [String])
         case hash(groups: Int)
@@ -18,7 +17,7 @@ public struct KeyspaceRouting: Hashable, Sendable {
         case hashedFunction(groups: Int)
         case orderedFunction(borders: [UInt64])
         /// A keyspace with a `KeyFunction` or a `PartitionKey` is told in this form. The part is empty, and its
-        /// placement has the function's fingerprint or the declaration. Earlier clients refuse both.
+        /// placement has the function's fingerprint or the declaration.
         indirect case fingerprinted(Form, part: [UInt8])
     }
 

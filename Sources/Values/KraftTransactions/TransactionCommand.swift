@@ -86,7 +86,6 @@ package enum TransactionCommand: Hashable, Sendable {
     /// at most once, or a late copy could lock them again. A share with reads may follow a yes vote, and replaces its locks.
     case prepare(TransactionHead, Transaction)
     /// To the primary, before `decide`: some of its `others`, if they don't fit into one command.
-    /// Needs format 4.
     case enlist(TransactionHead, [KeyBytes])
     /// To the primary, once all participants have voted yes: commits the attempt, and executes the
     /// primary's share. Must be sent at most once.

@@ -108,8 +108,6 @@ package enum SessionStart {
     case opened
     /// This side can't tell, so the caller must ask a node.
     case unknown
-    /// Some nodes don't accept commands with a session tag.
-    case impossible
 }
 
 /// The defaults suit a client, which has no replicas.

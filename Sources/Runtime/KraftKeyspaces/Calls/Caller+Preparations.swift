@@ -39,15 +39,7 @@ extension Caller {
         let preparation = ClosureCall { [self] outcome in
             contact.isPreparing = false
             do throws(KraftError) {
-                // Session 0 asks for a brief session's start time. Nodes with wire format 3 have no
-                // brief sessions, and reject that request.
-                if case .open(session: 0) = work, case .failure(let error) = outcome,
-                    error.code == .badRequest
-                {
-                    contact.sessions.refuseBriefSessions()
-                } else {
-                    try onReply(try outcome.get().reply)
-                }
+                try onReply(try outcome.get().reply)
             } catch {
                 contact.blockingError = error
                 // If the group has no room for an opened session, the next one may be brief.
@@ -64,8 +56,8 @@ extension Caller {
 
     // MARK: Sessions
 
-    /// Gives the call a ticket (a session and a sequence number) from the group's session pool, if
-    /// the cluster supports sessions. Returns true if the attempt can continue now. After false,
+    /// Gives the call a ticket (a session and a sequence number) from the group's session pool.
+    /// Returns true if the attempt can continue now. After false,
     /// this method has arranged to resume or fail the call.
     func enterSession(_ call: GroupCall, _ contact: GroupContact) -> Bool {
         let now = network.now
@@ -79,7 +71,6 @@ extension Caller {
             return false
         }
         let start = network.sessionStart(in: contact)
-        if case .impossible = start { return true }
         let id = SessionID(network.randomNumber())
         switch contact.sessions.mayBeBrief ? start : .opened {
         case .brief(let startTime):
@@ -92,7 +83,7 @@ extension Caller {
                 }
                 contact.sessions.add(id, .brief(startTime), at: now)
             }
-        case .opened, .impossible:
+        case .opened:
             prepare(.open(session: id.rawValue), contact, for: call) { _ in
                 contact.sessions.add(id, .opened, at: now)
             }

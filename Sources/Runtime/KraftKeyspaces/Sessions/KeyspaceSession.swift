@@ -154,8 +154,8 @@ extension Keyspace {
 }
 
 extension LoopKeyspace {
-    /// Asks a node for the start time of a brief session that starts now. Nil if the cluster has no
-    /// brief sessions, or the request fails.
+    /// Asks a node for the start time of a brief session that starts now. Nil if the node doesn't
+    /// know the time yet, or the request fails.
     func sessionStartTime(deadline: ContinuousClock.Instant) async -> GroupTime? {
         guard let group = table.claims.first?.group,
             let reply = try? await ask(group, .open(session: 0), deadline: deadline)

@@ -1,5 +1,5 @@
-/// The compact ("brief") encoding in which a node forwards a command to another node, from wire
-/// format 4 on. It has nothing to do with brief sessions. `KeyspacePort` sends and receives it.
+/// The compact ("brief") encoding in which a node forwards a command to another node.
+/// It has nothing to do with brief sessions. `KeyspacePort` sends and receives it.
 /// Commands are the most frequent requests, and `Codable` would cost more than executing them.
 ///
 /// Little-endian: 1 for a transaction's command and 0 for another (1 byte), the timeout in

@@ -1,10 +1,10 @@
 /// The trace's fields follow a request, if it has any: their number (1 byte), and each name and value as a
-/// blob. A node of format 4 ignores them if another node sends them, and refuses them from a client.
+/// blob.
 extension KeyspaceRequest {
     private static var allGroupsField: String { "!all" }
     private static var closureField: String { "!closure" }
 
-    /// See `Attempt.isForAllGroups`. It travels among the first fields, and earlier nodes pass over it.
+    /// See `Attempt.isForAllGroups`. It travels among the first fields.
     package var isForAllGroups: Bool {
         get { !trace.isEmpty && trace[Self.allGroupsField] != nil }
         set { set(Self.allGroupsField, to: newValue ? "" : nil) }

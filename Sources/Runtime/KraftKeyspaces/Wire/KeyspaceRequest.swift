@@ -2,8 +2,7 @@
 /// in a client sends it, and `Keyspaces.answer` dispatches it. The node replies with a
 /// `KeyspaceAnswer`.
 ///
-/// A "format" below is a version of the wire format. An epoch is the version of a group's key
-/// ranges that the sender's routing table had.
+/// An epoch is the version of a group's key ranges that the sender's routing table had.
 package struct KeyspaceRequest: Codable, BinaryCodable {
     package enum Work: Codable, BinaryCodable {
         /// Asks for the claims (keys and epoch) of the keyspace's groups on that node.
@@ -13,13 +12,12 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case track
         /// Opens a session in the group's log. Session 0 asks instead for the start time of a brief
         /// session, which needs no log entry: 8 bytes, or none if there can be no such session.
-        /// Nodes of format 3 refuse that as `badRequest`.
         case open(session: UInt64)
         /// A `TransactionCommand`. Session 0 means no session, here and for `propose`.
         case transact(command: [UInt8], session: UInt64, sequence: UInt64, epoch: UInt64)
         case propose(command: [UInt8], session: UInt64, sequence: UInt64, epoch: UInt64)
         case read(query: [UInt8], freshness: Freshness, epoch: UInt64)
-        /// How the keyspace began, as a `KeyDivision`.
+        /// How the keyspace began, as a `KeyspaceRouting.Form`.
         case division
         /// Where clients reach the node that is asked. Empty if they can't.
         case clientAddress
@@ -28,7 +26,7 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         /// A step of a backup or restore of the keyspace. Only other nodes may ask for it.
         case backup([UInt8])
 
-        // Since format 4, and only from other nodes:
+        // Only from other nodes:
 
         /// A report, order or call of the cluster layer.
         case cluster([UInt8])
@@ -45,19 +43,18 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case makeRoom
 
         /// A `ChangePoll`, from a node or a client. With epoch 0 the node answers from its journals,
-        /// and needs no replica of the group. Since format 5.
+        /// and needs no replica of the group.
         case changes(poll: [UInt8], epoch: UInt64)
-        /// Asks for a `MigrationReport` on the group's keyspace, or on the group if it has none. Since
-        /// format 5, and only from other nodes.
+        /// Asks for a `MigrationReport` on the group's keyspace, or on the group if it has none. Only
+        /// from other nodes.
         case migrations
     }
 
     package enum Freshness: Codable, BinaryCodable {
         case linearizable, lease, local
         case bounded(milliseconds: UInt64)
-        /// Like `lease`, but only the leader answers. Since format 4.
+        /// Like `lease`, but only the leader answers.
         case leader
-        // Since format 7:
         /// Like `linearizable`, for a transaction that has locked keys itself.
         case ignoringLocks
         case report(ReportStep)
