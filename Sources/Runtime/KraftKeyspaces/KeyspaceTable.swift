@@ -27,8 +27,6 @@ package final class KeyspaceTable: Sendable {
     // Each request reads these without the lock. `latest` mirrors the router's version.
     private let latest: Atomic<UInt64>
     private let closed = Atomic(false)
-    /// See `maySpan`.
-    private let spans = Atomic(false)
     private let evicting = Atomic(false)
     private let hasSetAside: Atomic<Bool> = Atomic(false)
     private let hasWarnedOfKeySize: Atomic<Bool> = Atomic(false)
@@ -158,10 +156,6 @@ package final class KeyspaceTable: Sendable {
         state.withLock { $0.closingError }
             ?? KraftError(.notFound, "the keyspace \(name) was deleted")
     }
-
-    /// Whether the cluster is known to support transactions over several keyspaces.
-    var maySpan: Bool { spans.load(ordering: .relaxed) }
-    func allowSpanning() { spans.store(true, ordering: .relaxed) }
 
     /// Whether this node evicts the keyspace's keys, so that a write that finds the memory full will
     /// soon find room.

@@ -72,7 +72,7 @@ extension InteractiveTransaction {
         guard parts.commands.count < Transaction.partLimit else { throw .tooManyParts }
         let encoded: Transaction = try parts.encoded(after: Transaction())
         LockedAttempt.current?.yield(to: parts)
-        if parts.keyspaces.count > 1 { try await parts.checkCluster(deadline: deadline) }
+        try parts.checkOwner()
         let rest: Duration = deadline.timeLeft
         guard rest > .zero else {
             throw KraftError(.unavailable, "the transaction's time was over before it could commit")

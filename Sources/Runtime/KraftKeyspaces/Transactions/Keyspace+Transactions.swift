@@ -162,14 +162,13 @@ public struct SpanningTransaction: Sendable {
         }
     }
 
-    /// Executes the commands, like `Keyspace.transaction`. A transaction over several keyspaces
-    /// needs a cluster in format 4 or later.
+    /// Executes the commands, like `Keyspace.transaction`.
     ///
     /// - Parameter timeout: The time for all attempts together. Nil means the configuration's
     ///   `requestTimeout`.
     /// - Returns: The replies to all commands.
     /// - Throws: The errors of `Keyspace.transaction`. Also `badRequest` if the keyspaces come from
-    ///   different nodes or clients, and `unavailable` if the cluster's format is too old.
+    ///   different nodes or clients.
     @discardableResult
     public func commit(timeout: Duration? = nil) async throws(KraftError) -> Replies {
         try await commit(in: nil, isRepeated: false, timeout: timeout)
@@ -199,7 +198,7 @@ public struct SpanningTransaction: Sendable {
         onLoopAfter first: Transaction, in session: SessionTag?, timeout: Nanoseconds,
         then: @escaping (Transaction.Outcome) -> Void
     ) -> Bool {
-        guard let home = keyspaces.first, home.table.maySpan, hasOneOwner,
+        guard !keyspaces.isEmpty, hasOneOwner,
             let transaction = try? encoded(after: first)
         else { return false }
         makeRun(transaction, session, isRepeated: false)
@@ -232,7 +231,7 @@ public struct SpanningTransaction: Sendable {
         guard let caller = keyspaces.first?.caller else { return .committed(replies: []) }
         let deadline = Environment.now + (timeout ?? caller.network.requestTimeout)
         LockedAttempt.current?.yield(to: self)
-        if keyspaces.count > 1 { try await checkCluster(deadline: deadline) }
+        try checkOwner()
         if session == nil { try await admission?.check(until: deadline) }
         let rest = Nanoseconds(deadline.timeLeft)
         return await caller.onLoop(or: .failed(.loopHasEnded)) {
@@ -333,27 +332,10 @@ public struct SpanningTransaction: Sendable {
         }
     }
 
-    /// Checks that the keyspaces share a node or client, and that the cluster is in format 4 or
-    /// later.
-    ///
-    /// A node in format 3 would look for another keyspace's keys in its own keyspace, and roll back
-    /// a committed transaction. To probe the format, the check asks for the start time of a brief
-    /// session (see `SessionPool`), which nodes give out only from format 4 on. The format never
-    /// goes back, so a success is cached.
-    func checkCluster(deadline: ContinuousClock.Instant) async throws(KraftError) {
-        let first = keyspaces[0]
-        guard hasOneOwner else {
+    /// Throws `badRequest` unless the keyspaces share a node or client.
+    func checkOwner() throws(KraftError) {
+        guard keyspaces.count <= 1 || hasOneOwner else {
             throw KraftError(.badRequest, "the keyspaces must be from the same node or client")
-        }
-        if first.table.maySpan { return }
-        try await Backoff().retry(until: deadline) {
-            () async throws(KraftError) -> Backoff.Outcome<Void> in
-            if !first.table.maySpan, await first.sessionStartTime(deadline: deadline) == nil {
-                let reason: String =
-                    "a transaction over several keyspaces needs a reachable cluster in format 4"
-                return .retry(after: KraftError(.unavailable, reason))
-            }
-            return .done(first.table.allowSpanning())
         }
     }
 }
