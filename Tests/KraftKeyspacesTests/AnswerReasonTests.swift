@@ -2,15 +2,7 @@ import KraftKeyspaces
 import Testing
 
 @Suite struct AnswerReasonTests {
-    /// `KeyspaceAnswer`, as release 0.5.0 and earlier ones declare it.
-    private enum ReleasedAnswer: Codable, BinaryCodable, Equatable {
-        case done([UInt8])
-        case failed(code: String, message: String, leader: UInt32)
-    }
-
     private static let lockedText = "a transaction has locked the key for too long"
-    private static let released = ReleasedAnswer.failed(
-        code: "unavailable", message: lockedText, leader: 2)
 
     /// The error that the receiver of these bytes throws.
     private func received(_ answer: some BinaryCodable) throws -> KraftError {
@@ -35,23 +27,10 @@ import Testing
         }
     }
 
-    @Test func `the text decides only if no reason came`() throws {
-        #expect(try received(Self.released).isOfLock)
+    @Test func `a reason that this version doesn't know keeps its name`() throws {
         let later = KeyspaceAnswer.failed(
             code: "unavailable", message: Self.lockedText, details: (2, "ofALaterRelease", nil))
         #expect(try received(later).reason?.rawValue == "ofALaterRelease")
-    }
-
-    @Test func `a released reader skips the reason, and gets its text`() throws {
-        var error = KraftError.lockedForTooLong(nil)
-        error.leader = 2
-        let bytes = try #require(ByteWriter.bytes(of: KeyspaceAnswer(error)))
-        #expect(ByteReader.value(ReleasedAnswer.self, of: bytes, as: .reply) == Self.released)
-        let plain = KeyspaceAnswer(error.with(reason: nil))
-        #expect(ByteWriter.bytes(of: plain) == ByteWriter.bytes(of: Self.released))
-        #expect(
-            ByteWriter.bytes(of: KeyspaceAnswer.done([7]))
-                == ByteWriter.bytes(of: ReleasedAnswer.done([7])))
     }
 
     @Test func `another node's shutdown isn't taken for the receiver's own`() throws {

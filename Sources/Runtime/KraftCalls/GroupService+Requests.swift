@@ -86,7 +86,7 @@ extension GroupService {
             }
 
             (call.attempt.payload, call.attempt.epoch) = (query, Epoch(epoch))
-            call.attempt.isRedirectable = host.format >= .withSteadyFaults
+            call.attempt.isRedirectable = true
             // The fingerprints of two key functions may agree although the functions don't.
             if keyspace.table.first.keyFunction != nil, call.attempt.reportStep == nil,
                 let key = keyspace.key(ofQuery: query)
@@ -107,15 +107,11 @@ extension GroupService {
         serve(call)
     }
 
-    /// Refuses the request early if this replica can't serve it soon. Clusters before format 5 skip
-    /// the check: their nodes would fail a request that all replicas refuse during an election.
+    /// Refuses the request early if this replica can't serve it soon.
     private func checkReplica(
         for call: GroupCall, _ group: GroupContact, _ replica: ReplicaRole
     ) throws(KraftError) {
-        guard replica != .leader, host.format >= .withSteadyFaults, let fault = fault(for: call)
-        else {
-            return
-        }
+        guard replica != .leader, let fault = fault(for: call) else { return }
         throw refusal(by: group, fault)
     }
 

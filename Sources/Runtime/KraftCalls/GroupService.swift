@@ -226,16 +226,12 @@ final class GroupService: LoopServer, @unchecked Sendable {
     /// Why a machine on disk can't take a step of a transaction; nil if it can.
     private func rejectionOnDisk(of call: GroupCall, in slot: GroupSlot) -> KraftError? {
         guard let box = host.openReplica(at: slot)?.box, box.traits.kind == .onDisk,
-            !box.traits.isRelational || host.format < .withRelationalMachines,
+            !box.traits.isRelational,
             ByteReader.value(TransactionCommand.self, of: call.attempt.payload, as: .command)?
                 .touchesKeys == true
         else { return nil }
-        guard box.traits.isRelational else {
-            let reason = "transactions need a state machine in memory or in SQLite"
-            return KraftError(.notImplemented, reason, group: call.group)
-        }
-        let reason = "transactions in SQLite need format 5, but the cluster uses \(host.format)"
-        return KraftError(.unavailable, reason, group: call.group)
+        let reason = "transactions need a state machine in memory or in SQLite"
+        return KraftError(.notImplemented, reason, group: call.group)
     }
 
     private func propose(_ command: [UInt8], _ call: GroupCall, _ slot: GroupSlot) {

@@ -50,20 +50,17 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     ///
     /// - Parameter inspect: Called with each group's data before its size is checked.
     package func rehearse(
-        for groups: [LedGroup], in format: FormatVersion,
+        for groups: [LedGroup],
         inspect: (LedGroup, RestoreLoad<Machine>) throws(KraftError) -> Void = { _, _ in }
     ) async throws(KraftError) {
         try await withLoads(for: groups) { loads throws(KraftError) in
             for (group, load) in loads {
                 try inspect(group, load)
-                if let needed = load.neededFormat {
-                    try format.checkRestore(needing: FormatVersion(needed))
-                }
                 let size = await BackupQueue.run {
                     var load = load
                     return load.measureSlices()
                 }
-                try format.checkSlice(of: size, for: group.mark.name)
+                try FormatVersion.newest.checkSlice(of: size, for: group.mark.name)
             }
         }
     }

@@ -25,14 +25,6 @@ final class ChangeService: @unchecked Sendable {
 
     /// Checks a poll, completes its group's id, and gives its parts the keyspace's key function.
     func admit(_ pending: PendingPoll, in table: KeyspaceTable) throws(KraftError) {
-        // A cluster that has just started, or was just upgraded, raises its format within moments.
-        if host.format < .withCoordination {
-            try host.inspect { engine in
-                Result { () throws(KraftError) in
-                    try engine.require(.withCoordination, for: "a feed of changes")
-                }
-            }.mapError { KraftError(.unavailable, $0.message) }.get()
-        }
         for part in pending.poll.parts { try table.check(part.placement, of: nil) }
         pending.poll.allowsMarks = host.format >= .withHistoryMarks
         guard case .read(let source, var pieces) = pending.poll.request else { return }

@@ -5,8 +5,8 @@ package struct MigrationReport: Sendable, Codable, BinaryCodable {
         package var state: MigrationState
         /// Why the last attempt to migrate has failed.
         package var failure: String?
-        /// The last step that the group has taken or rehearsed. Nil from release 0.5.0.
-        var rehearsedStep: Int?
+        /// The last step that the group has taken or rehearsed.
+        var rehearsedStep: Int
         /// The step that its last rehearsal was meant to reach.
         package var target: Int?
         /// The encoded `KeyPart` that it owned then; nil outside keyspaces.
@@ -19,9 +19,8 @@ package struct MigrationReport: Sendable, Codable, BinaryCodable {
     var holders: [NodeID]
     /// The groups that the node leads.
     var groups: [Group]
-    /// The groups whose replicas on the node have no snapshot after the last of `steps`. Nil from
-    /// release 0.5.0.
-    var unfinished: [String]?
+    /// The groups whose replicas on the node have no snapshot after the last of `steps`.
+    var unfinished: [String]
 }
 
 /// The `MigrationReport`s of all nodes that could be asked.
@@ -45,7 +44,7 @@ package struct MigrationSurvey: Sendable {
     {
         let names: Set<String> = Set(groups.map(\.string))
         for node in reports.keys.sorted() where reports[node]?.steps.last == step {
-            if let group = reports[node]?.unfinished?.first(where: names.contains) {
+            if let group = reports[node]?.unfinished.first(where: names.contains) {
                 return (node, group)
             }
         }
@@ -60,18 +59,14 @@ package struct MigrationSurvey: Sendable {
     /// Whether some group has failed on its way to this step.
     func hasFailure(before step: Int) -> Bool {
         reports.values.flatMap(\.groups).contains {
-            $0.failure != nil && $0.rehearsedStep ?? $0.state.step < step
+            $0.failure != nil && $0.rehearsedStep < step
         }
     }
 
-    /// Whether the rows of all keys have taken this step, or passed its rehearsal. Leaders of release
-    /// 0.5.0 report only failures.
+    /// Whether the rows of all keys have taken this step, or passed its rehearsal.
     func hasRehearsed(_ step: Int) -> Bool {
         let all: [MigrationReport.Group] = reports.values.flatMap(\.groups)
-        guard all.allSatisfy({ $0.rehearsedStep != nil }) else {
-            return !hasFailure(before: step) && all.allSatisfy { $0.rehearsedStep ?? step >= step }
-        }
-        let parts: [KeyPart] = all.filter { $0.rehearsedStep ?? 0 >= step }.compactMap(\.part)
+        let parts: [KeyPart] = all.filter { $0.rehearsedStep >= step }.compactMap(\.part)
             .compactMap { ByteReader.value(KeyPart.self, of: $0, as: .reply) }
         guard let placement = parts.first?.placement,
             parts.allSatisfy({ $0.placement == placement })

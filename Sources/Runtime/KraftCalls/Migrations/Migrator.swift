@@ -124,7 +124,6 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     private func replica(at slot: GroupSlot?) -> Replica? {
         guard let slot, let open = host.openReplica(at: slot), open.box.readiness == .ready,
             case let steps = steps(of: open.box.traits.migrating), !steps.isEmpty,
-            host.format >= .withMigrations(isRelational: open.box.traits.isRelational),
             host.inspect({ $0.holdsData(slot) })
         else { return nil }
         let id: GroupID = host.inspect { $0.id(of: slot) }
@@ -364,7 +363,7 @@ package final class Migrator: LoopServer, @unchecked Sendable {
     }
 
     private func askForFailures() {
-        guard host.acceptsRequests, host.format >= .withRelationalMachines else { return }
+        guard host.acceptsRequests else { return }
         let subjects = remoteFailures.needsSubjects ? fallibleSubjects() : nil
         for (subject, group) in remoteFailures.beginSurveys(among: subjects, now: host.now) {
             survey(group) { [self] in
@@ -429,12 +428,5 @@ package final class Migrator: LoopServer, @unchecked Sendable {
                     part: part.flatMap(ByteWriter.bytes(of:)))
             },
             unfinished: replicas.filter { trackers[$0.id]?.isFinished != true }.map(\.name.string))
-    }
-}
-
-extension FormatVersion {
-    /// The first format in which such a machine migrates.
-    package static func withMigrations(isRelational: Bool) -> FormatVersion {
-        isRelational ? .withRelationalMachines : .withProgramVersions
     }
 }
