@@ -132,7 +132,7 @@ private func simulate<Value: Sendable>(
             let busy = try await read(space.onClient, after: scope.text(of: CursorTable([piece])))
             let idle = try await read(space.onClient, after: busy.cursor)
             #expect(busy.events == ["a"] && idle.events == [])
-            // A client of format 5 would take a mark for the start of a record.
+            // Only an empty reply gives a cursor its first mark.
             #expect(try scope.cursor(from: busy.cursor)?.pieces.map(\.usesMarks) == [false])
             #expect(try scope.cursor(from: idle.cursor)?.pieces[0].mark != nil)
         }

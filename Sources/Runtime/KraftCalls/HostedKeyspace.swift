@@ -67,11 +67,6 @@ package class HostedKeyspace: @unchecked Sendable {
         throws(KraftError)
     {
         try service.checkKeys(attempt, group, self)
-        if let builtInType, service.host.format < FormatVersion(6),
-            builtInType.needsFormat6(command: attempt.payload)
-        {
-            throw KraftError(.badRequest, "the command needs format 6", group: group)
-        }
     }
 
     /// Whether nodes of format 7 can't read the attempt's command, or a command of its transaction.

@@ -27,7 +27,7 @@ package struct LockCommand: Sendable, Codable, BinaryCodable {
         case withdraw(LockClaimant)
         /// Keeps the lock for another `ttl`.
         case renew(token: UInt64)
-        /// Like `renew`, but the lease hardly ages while the group has no leader. Needs format 6.
+        /// Like `renew`, but the lease hardly ages while the group has no leader.
         case keepAlive(token: UInt64)
         case release(token: UInt64)
         /// Changes nothing. In a transaction it is a refusal unless the token has the lock.
@@ -79,8 +79,7 @@ package struct LockStatus: Sendable, Codable, BinaryCodable {
     package var token: UInt64
     /// 0 once the grant has expired.
     package var remainingMilliseconds: UInt64
-    /// The answer to a query for a list, in which the other fields mean nothing. It is a field,
-    /// because nodes and clients of format 5 read each answer as a `LockStatus`.
+    /// The answer to a query for a list, in which the other fields mean nothing.
     var page: LockPage?
 }
 

@@ -3,7 +3,7 @@ import KraftMachines
 /// The state machine of locks: for each name a holder, and a queue of waiters.
 ///
 /// Holders and waiters have leases on the group's clock. Only commands act on a lease that has run
-/// out. So a transaction of format 5, which locks the name to check a token, holds up the next
+/// out. So a transaction that locks the name to check a token holds up the next
 /// grant until it has ended.
 ///
 /// A holder counts on its own monotonic clock, while the group's clock can jump forward: when another
@@ -39,8 +39,7 @@ package struct LockTable: KeyedStateMachine, Sendable {
         /// False while a lock that was handed to a waiter still has that waiter's short lease.
         var isConfirmed: Bool = false
 
-        /// Whether the last renewal was a `keepAlive`, which adds 1 to `span`. It is no field of its
-        /// own, because nodes of format 5 must be able to read the table from a backup.
+        /// Whether the last renewal was a `keepAlive`, which adds 1 to `span`.
         var outlivesOutages: Bool { span > ttl }
     }
 
@@ -366,11 +365,5 @@ extension LockTable: BuiltInStateMachine {
             query.list != nil
         else { return nil }
         return KeyInterval(prefix: Array(query.name.utf8))
-    }
-
-    package static func needsFormat6(command bytes: [UInt8]) -> Bool {
-        let command: LockCommand? = ByteReader.value(LockCommand.self, of: bytes, as: .command)
-        if case .keepAlive? = command?.action { return true }
-        return false
     }
 }

@@ -122,16 +122,13 @@ extension Locks {
                 .badRequest, "\(field): must have at most \(LockCommand.nameLimitBytes) bytes")
         }
         let keyspace: Keyspace<LockTable> = try await keyspace(timeout)
-        do throws(KraftError) {
-            let answers: [LockStatus?] = try await keyspace.readAll(
-                LockQuery(name: prefix, list: request), timeout: timeout)
-            let pages: [LockPage] = answers.compactMap { $0?.page }
-            if pages.count == answers.count { return pages }
-        } catch {
-            // A node whose newest format is 5 can't decode the query.
-            guard error.code == .badRequest else { throw error }
+        let answers: [LockStatus?] = try await keyspace.readAll(
+            LockQuery(name: prefix, list: request), timeout: timeout)
+        let pages: [LockPage] = answers.compactMap { $0?.page }
+        guard pages.count == answers.count else {
+            throw KraftError(.unavailable, "a node's answer has no list of locks")
         }
-        throw KraftError(.unavailable, "a node is too old to list locks: upgrade all nodes")
+        return pages
     }
 
     private static func version(of locks: [ListedLock]) -> UInt64 {

@@ -80,22 +80,13 @@ public struct Registration: Service {
 }
 
 extension Locks {
-    /// Renews a lock with `keepAlive`, or with `renew` before format 6.
+    /// Renews a lock with `keepAlive`.
     func keepAlive(_ name: String, token: UInt64, timeout: Duration?) async throws(KraftError)
         -> LockReply
     {
         let command = LockCommand(name, .keepAlive(token: token))
         if let fault = command.fault { throw KraftError(.badRequest, fault) }
         let keyspace: Keyspace<LockTable> = try await keyspace(timeout)
-        // A client doesn't know the format, so it relies on the node to refuse the command.
-        if await keyspace.formatNumber ?? 6 >= 6 {
-            do throws(KraftError) {
-                return try await keyspace.propose(command, timeout: timeout)
-            } catch {
-                // A node that can't decode the command doesn't find its key among the allowed ones.
-                guard [.badRequest, .forbidden].contains(error.code) else { throw error }
-            }
-        }
-        return try await keyspace.propose(LockCommand(name, .renew(token: token)), timeout: timeout)
+        return try await keyspace.propose(command, timeout: timeout)
     }
 }

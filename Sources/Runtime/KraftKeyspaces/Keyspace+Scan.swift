@@ -68,10 +68,6 @@ extension Keyspace {
     private func firstRun(
         of rest: KeyInterval, in keys: KeySelection, limit: Int, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> EncodedRun {
-        if let format = await formatNumber, format < 6 {
-            throw KraftError(
-                .unavailable, "a scan needs format 6, but the cluster uses format \(format)")
-        }
         let (claims, asked): ([Claim], KeyInterval) = try owners(ofFirstKeysIn: rest)
         let replies: [Result<[UInt8], KraftError>] = await claims.mapAtOnce { [onLoop] claim in
             // Access is checked for the selection, because the rest of a prefix is no prefix. Hashes

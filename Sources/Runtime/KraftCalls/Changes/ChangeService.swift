@@ -26,7 +26,6 @@ final class ChangeService: @unchecked Sendable {
     /// Checks a poll, completes its group's id, and gives its parts the keyspace's key function.
     func admit(_ pending: PendingPoll, in table: KeyspaceTable) throws(KraftError) {
         for part in pending.poll.parts { try table.check(part.placement, of: nil) }
-        pending.poll.allowsMarks = host.format >= .withHistoryMarks
         guard case .read(let source, var pieces) = pending.poll.request else { return }
         if let function = table.first.keyFunction {
             for index in pieces.indices { pieces[index].part = pieces[index].part.with(function) }
@@ -98,8 +97,8 @@ final class ChangeService: @unchecked Sendable {
         var reply: ChangeReply = answerFromJournals(poll, of: keyspace)
         switch poll.request {
         case .start(let part):
-            let mark: HistoryMark? = poll.allowsMarks ? journal.mark(at: journal.end) : nil
-            reply = .joined(part, journal.source, version: journal.end, mark)
+            reply = .joined(
+                part, journal.source, version: journal.end, journal.mark(at: journal.end))
         case .read(let source, _) where source.name == journal.source.name:
             // An earlier group of this name is gone, so it must not look idle.
             if source.id != journal.source.id { reply = .uncovered }
@@ -138,7 +137,7 @@ final class ChangeService: @unchecked Sendable {
             }
             guard case (var move, let owned)? = found.first?.arrival(of: part, leftAt: version)
             else { break }
-            if poll.allowsMarks { move.mark = found[0].mark(at: move.position) }
+            move.mark = found[0].mark(at: move.position)
             return .located(move, found[0].source, owned: owned)
         case .cancel:
             for line in Array(waiting.values) {

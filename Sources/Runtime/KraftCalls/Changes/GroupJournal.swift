@@ -188,10 +188,9 @@ final class GroupJournal {
         } else {
             reply.move = move
         }
-        // A cursor without a `HistoryMark` may come from a release that doesn't know marks. Such a reader
-        // can ignore a mark only in an empty reply, so only an empty reply gives a cursor its first mark.
+        // A stored cursor may lack a `HistoryMark`. It gets its first mark with an empty reply.
         let staysEmpty: Bool = reply.count == 0 && pieces.allSatisfy { $0.loadedBefore == nil }
-        if pieces.contains(where: \.usesMarks) || poll.allowsMarks && staysEmpty {
+        if pieces.contains(where: \.usesMarks) || staysEmpty {
             reply.mark = mark(at: reply.version)
             if let move { reply.move?.mark = mark(at: move.position) }
         }

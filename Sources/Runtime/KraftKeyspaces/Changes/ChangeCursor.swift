@@ -40,7 +40,7 @@ public struct ChangeCursor: Sendable, Hashable, Codable, LosslessStringConvertib
 /// The keys that a feed follows. It makes their first cursor, and converts their cursors to and from
 /// text.
 final class FeedScope: Sendable {
-    /// The first byte of a cursor. Nodes of format 5 read only the plain layout, which has no marks.
+    /// The first byte of a cursor. The plain layout is for cursors that have no marks yet.
     private static let plainLayout: UInt8 = 1
     private static let compactLayout: UInt8 = 2
 

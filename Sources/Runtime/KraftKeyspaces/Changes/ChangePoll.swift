@@ -22,8 +22,6 @@ package struct ChangePoll: Sendable {
     package var sizeLimitBytes: Int = 0
     /// How long a replica may hold the poll while it has nothing to tell.
     package var wait: Nanoseconds = .zero
-    /// Whether the cluster's format has marks. It isn't sent: the node that answers sets it.
-    package var allowsMarks: Bool = false
 
     package var parts: [KeyPart] {
         switch request {

@@ -58,14 +58,14 @@ package struct CursorPiece: Hashable, Sendable {
     /// Set while the present records are read: the reader has, and follows, only the keys before
     /// this one.
     package var loadedBefore: [UInt8]?
-    /// The mark at `version`. Nodes give marks out from format 6 on.
+    /// The mark at `version`. Nil until a node has given one out.
     package var mark: HistoryMark?
 
     var source: ChangeSource? {
         if case .group(let source) = location { source } else { nil }
     }
 
-    /// Whether the piece comes from a cluster whose nodes all understand marks and short ids.
+    /// Whether the piece needs the encodings that have marks and short ids.
     package var usesMarks: Bool { mark != nil || source?.hasShortID == true }
 
     /// A replica that lags never lowers a cursor.
