@@ -55,7 +55,6 @@ final class KeyRuleProposer: @unchecked Sendable {
     /// Keeps further transactions from locking the keys of a query that they have overtaken.
     func reserve(_ keys: KeySet, for call: GroupCall) {
         guard let group = call.attempt.contact else { return }
-        guard host.format >= .withFootprints else { return service.makeRoom(in: group) }
         let now: Instant = host.now
         let earlier: Reservation? = reservations[ObjectIdentifier(call)]
         guard

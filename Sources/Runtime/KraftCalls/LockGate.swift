@@ -235,7 +235,6 @@ final class LockGate {
         else { return nil }
         let hasReservations: Bool =
             call.attempt.contact.flatMap(service.keyspace)?.stepEncoding == .marked
-            && service.host.format >= .withFootprints
         let span: Nanoseconds = min(
             Nanoseconds(service.host.lockAge.rawValue * id.patience), call.attempt.deadline - now)
         return Insistence(

@@ -21,10 +21,6 @@ extension Keyspace where Schema.Query: BinaryCodable, Schema.Answer: BinaryCodab
     public func report(_ query: Schema.Query, timeout: Duration? = nil) async throws(KraftError)
         -> [Schema.Answer]
     {
-        if let format = await formatNumber, format < 7 {
-            throw KraftError(
-                .unavailable, "a report needs format 7, but the cluster uses format \(format)")
-        }
         let deadline: ContinuousClock.Instant = deadline(timeout)
         let encoded: [UInt8] = ByteWriter.bytes(of: query) ?? []
         var pauses = Backoff(from: .milliseconds(100), upTo: .seconds(2))
