@@ -176,12 +176,6 @@ extension SessionChange {
 }
 
 extension LoopKeyspace {
-    /// The format that the node's cluster uses.
-    public var format: FormatVersion {
-        guard type(of: caller.network) == NodeCalls.self else { return .oldest }
-        return unsafeDowncast(caller.network as AnyObject, to: NodeCalls.self).host.format
-    }
-
     /// Opens, touches or closes sessions in one group, on whichever node that is. Repeating it is
     /// harmless. Can be called from any thread.
     public func change(

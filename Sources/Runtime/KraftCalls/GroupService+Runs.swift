@@ -5,7 +5,7 @@ extension GroupService {
 
     /// Nil unless the group is here, and `propose` would find nothing to refuse in any step.
     func prefix(ofStepsTo group: GroupContact) -> [UInt8]? {
-        guard host.format >= .withPlainRuns, host.acceptsRequests, replica(of: group) != .absent,
+        guard host.acceptsRequests, replica(of: group) != .absent,
             let box = host.openReplica(at: GroupSlot(rawValue: group.slot))?.box,
             box.traits.kind != .onDisk || box.traits.isRelational
         else { return nil }

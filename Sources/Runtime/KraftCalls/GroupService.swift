@@ -209,12 +209,6 @@ final class GroupService: LoopServer, @unchecked Sendable {
                 .unavailable, "the group is taking its migrations", group: group.name)
             return host.after(milliseconds: 0) { call.refused(error) }
         }
-        if host.format < .withPartitionKeys, keyspace(of: group)?.needsFormat8(call.attempt) == true
-        {
-            let reason: String =
-                "the command needs format 8, but the cluster uses format \(host.format)"
-            return call.refused(KraftError(.unavailable, reason, group: call.group))
-        }
         guard case .transact = call.attempt.work else {
             return propose(call.attempt.payload, call, slot)
         }

@@ -69,16 +69,6 @@ package class HostedKeyspace: @unchecked Sendable {
         try service.checkKeys(attempt, group, self)
     }
 
-    /// Whether nodes of format 7 can't read the attempt's command, or a command of its transaction.
-    final func needsFormat8(_ attempt: Attempt) -> Bool {
-        guard let builtInType else { return false }
-        guard case .transact = attempt.work else {
-            return builtInType.needsFormat8(command: attempt.payload)
-        }
-        let share: Transaction? = attempt.payload.withUnsafeBytes { TransactionCommand($0) }?.share
-        return share?.steps.contains { builtInType.needsFormat8(command: $0.command) } == true
-    }
-
     /// The machine's `longPollMark`, if it has one. `holds(box)` must be true.
     func longPollMark(of box: MachineBox) -> UInt64? { nil }
 

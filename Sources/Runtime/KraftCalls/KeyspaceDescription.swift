@@ -76,7 +76,7 @@ package struct KeyspaceReport: Codable, Sendable {
     package var firstGroupID: UInt64?
     /// The `code` of the partition key that the node has stored for its groups of the keyspace, if that is declared.
     package var declaration: UInt64?
-    /// Whether the node has groups of the keyspace, and has stored nothing about it. Nil from release 0.7.0.
+    /// Whether the node has groups of the keyspace, and has stored nothing about it.
     package var isUndescribed: Bool?
     /// The `code` of what the node's program declares, if it has opened the keyspace or is opening it.
     package var programDeclaration: UInt64?

@@ -79,7 +79,6 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
 
     var roundTime: Nanoseconds? { host.roundTime }
     var isClient: Bool { false }
-    var formatNumber: UInt16? { host.format.rawValue }
 
     func shouldRedirect(_ call: GroupCall) -> Bool {
         service.fault(for: call) != nil && host.hasLivingPeer

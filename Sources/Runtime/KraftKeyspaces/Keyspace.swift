@@ -219,14 +219,6 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         }
     }
 
-    /// The number of the format that the cluster uses. Nil in a client, which doesn't know it.
-    package var formatNumber: UInt16? {
-        get async {
-            await onLoop.caller.onLoop(or: nil) { [onLoop] in $0(onLoop.caller.network.formatNumber)
-            }
-        }
-    }
-
     /// False once the node has stopped serving, or the client is closed.
     package var isOpen: Bool {
         get async {

@@ -28,7 +28,7 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     package var waitsInLine: Bool { (0xFFFA...0xFFFE).contains(number >> 48) }
 
     /// Whether the attempt needs only its turn in the primary's line, and no lock there. The leader may then answer
-    /// that `prepare` with `finished` instead of proposing it. Needs format 8.
+    /// that `prepare` with `finished` instead of proposing it.
     package var skipsPrimaryLock: Bool { number >> 48 == 0xFFFA }
     var skippingPrimaryLock: TransactionID {
         TransactionID(process: process, number: 0xFFFA << 48 | startTime)
@@ -37,7 +37,7 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     /// Whether a slow closure may run under the attempt's locks. Cleaners wait as long as for a bulk attempt.
     package var isSlow: Bool { number >> 48 == 0xFFFD || number >> 48 == 0xFFFB }
 
-    /// Whether the attempt has the age of its transaction, and waits for younger holders too. Needs format 8.
+    /// Whether the attempt has the age of its transaction, and waits for younger holders too.
     package var insists: Bool { number >> 48 == 0xFFFC || number >> 48 == 0xFFFB }
 
     /// How many times as long as others the attempt waits for its locks.

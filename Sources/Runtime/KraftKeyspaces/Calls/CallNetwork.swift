@@ -31,8 +31,6 @@ package protocol CallNetwork: AnyObject, Sendable {
     var roundTime: Nanoseconds? { get }
     /// Whether the caller is a program outside the cluster.
     var isClient: Bool { get }
-    /// The number of the format that the cluster uses. Nil in a client, which doesn't know it.
-    var formatNumber: UInt16? { get }
 
     // MARK: Other nodes
 
@@ -119,7 +117,6 @@ extension CallNetwork {
     package func replica(of group: GroupContact) -> ReplicaRole { .absent }
     package var roundTime: Nanoseconds? { nil }
     package var isClient: Bool { true }
-    package var formatNumber: UInt16? { nil }
     package func shouldRedirect(_ call: GroupCall) -> Bool { false }
     package func serve(_ call: GroupCall) { preconditionFailure("there is no replica here") }
     package func beforeNextRound(_ job: @escaping () -> Void) { after(.zero, job) }

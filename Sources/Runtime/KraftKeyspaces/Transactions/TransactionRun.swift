@@ -152,10 +152,10 @@ final class TransactionRun: @unchecked Sendable {
             }
             wasCrowdedOut = false
         }
-        // Nodes of format 7 would take such an attempt for one that doesn't queue. A client can't tell the format.
+        // A client insists only in every second attempt, and always locks the primary's keys.
         let insists: Bool =
             lineAttemptCount > Self.patientAttemptLimit
-            && network.formatNumber.map { $0 >= 8 } ?? lineAttemptCount.isMultiple(of: 2)
+            && (!network.isClient || lineAttemptCount.isMultiple(of: 2))
         let startTime: GroupTime? = insists ? lineStart ?? lineTime : lineTime
         if insists, coordinator.partCount > Self.narrowPartLimit,
             lineAttemptCount > Self.patientAttemptLimit + 1
@@ -168,7 +168,7 @@ final class TransactionRun: @unchecked Sendable {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
             return startTime.map { id.inLine(since: $0, isSlow: isSlow, insists: insists) } ?? id
         }
-        let maySkipLock: Bool = waitsInLine && !insists && !isSlow && network.formatNumber ?? 0 >= 8
+        let maySkipLock: Bool = waitsInLine && !insists && !isSlow && !network.isClient
         perform(
             coordinator.begin(
                 id(), at: time, span, extraTime: Duration(caller.extended(.zero)),
