@@ -47,7 +47,7 @@ final class CallStage: @unchecked Sendable {
     typealias Accounts = Keyspace<CallAccounts>
     typealias Reply = SimulatedClient.Reply
 
-    static let division = KeyDivision.range(borders: ["h", "p"])
+    static let division = KeyspaceRouting.range(borders: ["h", "p"])
     static let lostAnswer = NodeAnswer(KraftError(.outcomeUnknown, "the answer was lost"))
 
     let cluster: SimulatedCluster
@@ -80,7 +80,7 @@ final class CallStage: @unchecked Sendable {
         var plan = KraftTestKit.Plan(seed: seed)
         plan.nodes = 3
         let keyspaces = [
-            try KeyspaceDefinition("accounts", .init(division)) { CallAccounts() },
+            try KeyspaceDefinition("accounts", division) { CallAccounts() },
             try KeyspaceDefinition("debts", .hash(groups: 2)) { CallAccounts() },
         ]
         let stage = CallStage(SimulatedCluster(plan, keyspaces: keyspaces + more))

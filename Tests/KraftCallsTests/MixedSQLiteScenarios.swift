@@ -37,7 +37,7 @@ private struct Deployment {
         try SimulatedCluster.run(plan: "\(seed) nodes=\(nodeCount)") { cluster in
             cluster.simulation.hasChangedProgram = true
             for node in cluster.nodes { cluster.simulation.setSQLiteVersion(3_040_000, on: node) }
-            let sums = try await cluster.keyspace("sums", KeyDivision.hash(groups: 1)) {
+            let sums = try await cluster.keyspace("sums", KeyspaceRouting.hash(groups: 1)) {
                 SQLiteMachine(Sums(minor: 40))
             }
             try await test(Deployment(cluster: cluster, sums: sums))

@@ -83,7 +83,7 @@ struct RetryScenarios {
         async let replies = stage.client.transaction([.init(account: "a")], timeout: .seconds(20))
         await stage.wait(until: "the transaction is committed") { held != nil }
         try await stage.move(stage.keys("", "b"), from: "accounts.1", to: "accounts.1.2")
-        let table = try KeyspaceTable("accounts", CallStage.division)
+        let table = try KeyspaceTable("accounts", routing: CallStage.division)
         try table.learn(stage.simulation.claims(on: 1).filter { $0.group.string == "accounts.1.2" })
         let group = try GroupName(checking: "accounts.1")
         stage.intercept = { request, send, reply in

@@ -46,7 +46,7 @@ private struct Tracker: SQLiteModel {
 }
 
 @Suite struct SQLitePartitionScenarios {
-    private static let divisions: [KeyDivision] = [
+    private static let divisions: [KeyspaceRouting] = [
         .range(borders: []), .range(borders: ["m"]), .hash(groups: 4),
     ]
 
@@ -56,7 +56,7 @@ private struct Tracker: SQLiteModel {
 
     @Test(arguments: divisions)
     func `a transaction keeps a counter and an index, in one group and over two`(
-        division: KeyDivision
+        division: KeyspaceRouting
     ) throws {
         try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
             let tracker = try await cluster.keyspace("issues", division) {
@@ -80,7 +80,7 @@ private struct Tracker: SQLiteModel {
 
     @Test(arguments: divisions)
     func `reads and closures are bound to a partition, and readAll and report aren't`(
-        division: KeyDivision
+        division: KeyspaceRouting
     ) throws {
         try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
             let caller = try await cluster.keyspace("issues", division) { SQLiteMachine(Tracker()) }

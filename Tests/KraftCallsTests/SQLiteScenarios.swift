@@ -7,9 +7,9 @@ import Testing
 @Suite struct SQLiteScenarios {
     private typealias Machine = SQLiteMachine<Notes<Second>>
 
-    @Test(arguments: [KeyDivision.range(borders: ["f", "m"]), .hash(groups: 3)])
+    @Test(arguments: [KeyspaceRouting.range(borders: ["f", "m"]), .hash(groups: 3)])
     func `no group takes a step that fails in another, and every node says why`(
-        division: KeyDivision
+        division: KeyspaceRouting
     )
         throws
     {
@@ -37,7 +37,7 @@ import Testing
     func `a step waits for the last node to know it`(last: NodeID) throws {
         try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
             cluster.process(of: last).migrator.knownStepLimit = 1
-            let notes = try await cluster.keyspace("notes", KeyDivision.hash(groups: 1)) {
+            let notes = try await cluster.keyspace("notes", KeyspaceRouting.hash(groups: 1)) {
                 Machine(Notes())
             }.on(1)
             await cluster.sleep(for: .seconds(6))

@@ -72,7 +72,7 @@ private struct Names: SQLiteModel {
     @Test(arguments: [NodeID(1), 2, 3])
     func `a partial list is named, whichever replica answers it`(node: NodeID) throws {
         try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
-            let issues = try await cluster.keyspace("issues", KeyDivision.hash(groups: 2)) {
+            let issues = try await cluster.keyspace("issues", KeyspaceRouting.hash(groups: 2)) {
                 Lists()
             }.on(node)
             _ = try await issues.propose(.init("user/ada"))
