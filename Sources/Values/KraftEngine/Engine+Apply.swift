@@ -234,26 +234,12 @@ extension Engine {
 
     /// Collects a session's command, unless it is a duplicate or is refused.
     @inline(__always)
-    private mutating func collectInSession(
+    mutating func collectInSession(
         _ slot: GroupSlot, _ index: LogIndex, _ bytes: UnsafeRawBufferPointer
     ) {
         let count: Int = applyScratch.count
         takeSessionCommand(slot, index, bytes)
         if applyScratch.count == count { noteClockStep(slot, at: index) }
-    }
-
-    /// Collects an "early" command, which comes from a log of format 2 (see `LogMigration`). All
-    /// entries of a run have the same term, so either all of its commands are early or none.
-    @inline(never)
-    private mutating func collectEarly(
-        _ slot: GroupSlot, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer
-    ) {
-        applyScratch.isEarly = true
-        switch kind {
-        case .earlyRoutedCommand: collectRouted(slot, index, bytes)
-        case .earlySessionCommand: collectInSession(slot, index, bytes)
-        default: collect(slot, index, bytes)
-        }
     }
 
     /// Collects a command that names no epoch. A group that tracks its key ranges refuses the
@@ -268,7 +254,7 @@ extension Engine {
 
     /// Collects a command whose first 8 bytes are the epoch at which it was routed. The epoch is
     /// checked here because the group's keys may have changed since the command was proposed.
-    private mutating func collectRouted(
+    mutating func collectRouted(
         _ slot: GroupSlot, _ index: LogIndex, _ bytes: UnsafeRawBufferPointer
     ) {
         let epoch = UInt64(littleEndian: bytes.loadUnaligned(as: UInt64.self))
@@ -441,7 +427,7 @@ final class ApplyScratch {
     private let capacity: Int
     /// Unchecked: only the engine that owns the list uses it.
     @exclusivity(unchecked) var count = 0
-    /// The commands come from a log of format 2.
+    /// The commands come from a log that `LogMigration` has converted.
     @exclusivity(unchecked) var isEarly = false
 
     init(capacity: Int) {
@@ -508,7 +494,7 @@ public struct ApplyWork {
     /// The offset that was added to the log indexes of the commands and of `advance`. It keeps a
     /// key's version from falling when the key moves here from a group with a longer log.
     package let versionBase: UInt64
-    /// The commands come from a log of format 2.
+    /// The commands come from a log that `LogMigration` has converted.
     package let isEarly: Bool
     /// The versions of the state that the machine was last restored to, and of the work's first and
     /// last entries.
@@ -547,7 +533,7 @@ public struct ApplyWork {
         /// Keep the split-off state for the `SnapshotRestore` with this name, which follows in this
         /// turn. Nil if this node doesn't need that state.
         public let name: SnapshotName?
-        /// The parent's keys before the split; nil unless the group follows format 8.
+        /// The parent's keys before the split; nil below `AuditLevel.partitions`.
         package let owned: KeyPart?
     }
 

@@ -140,18 +140,18 @@ public struct Engine: ~Copyable {
         try configuration.validate()
         var dice = Dice(seed: seed ^ boot)
         let parts = try FolderParts(&directory)
-        let recovered = try LogRecovery.recover(
+        var recovered = try LogRecovery.recover(
             &directory, node: configuration.node, clusterID: configuration.clusterID,
-            limits: configuration.log, seed: dice.next(), newest: configuration.newestFormat)
+            limits: configuration.log, seed: dice.next(), newest: configuration.newestFormat,
+            refusesOlderCluster: configuration.asksPeersBeforeRaising)
         try parts.check(recovered, &directory)
-        let newStore = Succession(of: configuration.node, in: recovered.lists).newStore
+        try recovered.raise(
+            in: &directory, node: configuration.node, clusterID: configuration.clusterID,
+            limits: configuration.log, dice: &dice)
         self.configuration = configuration.fitted()
         self.wire = wire
         raftOptions = Raft.SharedOptions(configuration.raftOptions)
-        bootEpochs = BootEpochs(
-            recovered, store: newStore == 0 ? recovered.store : newStore, boot: boot,
-            leaseMilliseconds: configuration.leaseMilliseconds, founding: configuration.founding,
-            now: now)
+        bootEpochs = BootEpochs(recovered, of: configuration, boot: boot, now: now)
         log = SharedLog(
             recovered: recovered, node: configuration.node, clusterID: configuration.clusterID,
             bootEpoch: bootEpochs.current, limits: configuration.log, seed: dice.next())
@@ -167,11 +167,13 @@ public struct Engine: ~Copyable {
         nodeDeadline = now
         clock = ClusterClock(now: now)
         comparisons = Comparisons(pause: configuration.timing.comparisonPause, now: now)
-        formats = Formats(newest: configuration.newestFormat, inUse: recovered.lists.format)
+        formats = Formats(
+            newest: configuration.newestFormat, inUse: max(recovered.lists.format, .oldest))
         info = configuration.info
         links = Links(configuration, store: bootEpochs.record.store, wire: wire, now: now)
         snapshots.serves.limitMigrations(
             bytesPerSecond: configuration.snapshots.migrationBytesPerSecond)
+        if recovered.lists.format < format { recordFormat() }
         restore(recovered, parts.snapshots, now: now)
         bootBatch = writeRecord(.boot, bootEpochs.record)
     }

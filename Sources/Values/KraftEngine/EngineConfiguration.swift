@@ -40,8 +40,11 @@ public struct EngineConfiguration: Sendable {
     public var limits = Limits()
     /// When snapshots are taken, and how they are transferred.
     public var snapshots = Snapshots()
-    /// Lower only in simulations of an older version.
+    /// Differs only in simulations of an upgrade: see `FormatVersion.rehearsal`.
     package var newestFormat = FormatVersion.newest
+    /// Makes `Engine.init` refuse a data folder of an older cluster with the reason `olderFolder`,
+    /// before it changes anything. The driver can then run a `FormatProbe`.
+    package var asksPeersBeforeRaising: Bool = false
     package var retention = Retention()
     /// The groups outside named keyspaces that the program creates at each start, unless they have
     /// tombstones. These are never forgotten.

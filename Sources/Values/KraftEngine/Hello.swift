@@ -66,14 +66,10 @@ struct Hello: Hashable {
         writer.write(UInt8(isBulk ? 1 : 0))
         writer.write(nonce)
         founding.encode(into: &writer)
-        if formats.upperBound >= .withDurableBatches {
-            writer.write(known.durable)
-            writer.write(copyOf)
-        }
-        if formats.upperBound >= .withDataPresence { writer.write(dataPresence?.rawValue ?? 0) }
-        if formats.upperBound >= .withCopyFlags {
-            writer.write(UInt8(isCopy ? 1 : 0) | UInt8(isMisremembered ? 2 : 0))
-        }
+        writer.write(known.durable)
+        writer.write(copyOf)
+        writer.write(dataPresence?.rawValue ?? 0)
+        writer.write(UInt8(isCopy ? 1 : 0) | UInt8(isMisremembered ? 2 : 0))
         return writer.bytes
     }
 
@@ -93,19 +89,23 @@ struct Hello: Hashable {
             let bootCount = try reader.readNumber()
             var known = try PeerIdentity(from: &reader)
             let clusterID = try reader.readString(limit: clusterIDLimit)
+            // The sender is refused for its format, and its further fields may differ.
+            guard high >= .oldest else {
+                return Hello(
+                    formats: low...high, clusterID: clusterID, node: node, expected: expected,
+                    boot: boot)
+            }
             let address = try reader.readString(limit: RosterEntry.addressLimit)
             let info = try reader.readString(limit: infoLimit)
             let isBulk = try reader.readFlag()
             let nonce = try reader.read(UInt64.self)
             let founding = try Founding(from: &reader)
-            var copyOf: UInt64 = 0
-            if high >= .withDurableBatches {
-                (known.durable, copyOf) = (try reader.readNumber(), try reader.read())
-            }
-            let code: UInt8 = high >= .withDataPresence ? try reader.read() : 0
+            known.durable = try reader.readNumber()
+            let copyOf = try reader.read(UInt64.self)
+            let code: UInt8 = try reader.read()
             let dataPresence = DataPresence(rawValue: code)
             guard code == 0 || dataPresence != nil else { return nil }
-            let flags: UInt8 = high >= .withCopyFlags ? try reader.readFlags(known: 3) : 0
+            let flags: UInt8 = try reader.readFlags(known: 3)
             // Later versions may append fields. They are ignored.
             return Hello(
                 formats: low...high, clusterID: clusterID, node: node, expected: expected,
@@ -129,6 +129,10 @@ struct Hello: Hashable {
         if self.clusterID != clusterID {
             return
                 "it belongs to cluster '\(printable(self.clusterID))', not to '\(printable(clusterID))'"
+        }
+        if formats.upperBound < .oldest {
+            return "node \(self.node) reads only up to format \(formats.upperBound), and node "
+                + "\(node) uses format \(accepted.lowerBound). \(KraftError.upgradeRemedies)"
         }
         if !formats.overlaps(accepted) {
             let old = formats.upperBound < accepted.lowerBound ? self.node : node

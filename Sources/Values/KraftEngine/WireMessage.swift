@@ -59,8 +59,6 @@ enum NodeMessage {
     struct Formats {
         var folder: FormatVersion
         var inUse: FormatVersion
-        /// The first format that has this message.
-        static var first: FormatVersion { FormatVersion(4) }
     }
 
     /// Asks the leader for a read index.

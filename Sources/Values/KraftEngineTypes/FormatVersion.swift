@@ -17,14 +17,15 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
 
     /// The newest format that this version of Kraft reads and writes.
     @inlinable public static var newest: FormatVersion { FormatVersion(8) }
-    /// The oldest format in which it works together with other nodes.
-    @inlinable public static var oldest: FormatVersion { FormatVersion(3) }
+    /// The oldest format in which a node of this version runs. It raises an older data folder to this
+    /// format, and refuses nodes that can't use it.
+    @inlinable public static var oldest: FormatVersion { FormatVersion(8) }
+    /// A later format in which nothing differs. Only simulations use it, to rehearse an upgrade.
+    package static let rehearsal = FormatVersion(0x7FFF)
 
-    /// Logs of this format are converted when they are opened: see `LogMigration`.
-    @inlinable package static var early: FormatVersion { FormatVersion(2) }
-    /// The first format with the entries of converted logs, and with key ranges whose keys are
-    /// hashed whole.
-    @inlinable package static var converted: FormatVersion { FormatVersion(4) }
+    /// Whether this version of Kraft can decode data of this format.
+    package var isKnown: Bool { self >= .early && self <= .newest || self == .rehearsal }
+
     /// The first format in which nodes remember how far each other's logs are durable.
     @inlinable package static var withDurableBatches: FormatVersion { FormatVersion(4) }
     /// The first format in which heartbeats tell how full a node's memory is, and keys can be

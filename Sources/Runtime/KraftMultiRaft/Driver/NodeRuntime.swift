@@ -68,16 +68,23 @@ final class NodeRuntime: Sendable {
         } catch {
             throw KraftError(.unavailable, error.description)
         }
-        let result = await withUnsafeContinuation { continuation in
-            loop.execute {
-                continuation.resume(
-                    returning: Result { () throws(KraftError) in
-                        try NodeRuntime.boot(
-                            configuration, adapter: adapter, location: location, loop: loop,
-                            hub: hub, keyspaces: keyspaces, memory: memory,
-                            whenFenced: whenFenced)
-                    })
+        func boot(asksPeers: Bool) async -> Result<NodeRuntime, KraftError> {
+            await withUnsafeContinuation { continuation in
+                loop.execute {
+                    continuation.resume(
+                        returning: Result { () throws(KraftError) in
+                            try NodeRuntime.boot(
+                                configuration, asksPeers: asksPeers, adapter: adapter,
+                                location: location, loop: loop, hub: hub, keyspaces: keyspaces,
+                                memory: memory, whenFenced: whenFenced)
+                        })
+                }
             }
+        }
+        var result: Result<NodeRuntime, KraftError> = await boot(asksPeers: true)
+        if case .failure(let error) = result, error.reason == .olderFolder {
+            let refusal: KraftError? = await FormatProbing.refusal(of: configuration, on: loop)
+            result = if let refusal { .failure(refusal) } else { await boot(asksPeers: false) }
         }
         if case .failure = result {
             loop.stop()
@@ -88,8 +95,11 @@ final class NodeRuntime: Sendable {
 
     /// Locks the folder, recovers and listens. Blocks the loop's thread, on which nothing else runs
     /// yet.
+    ///
+    /// - Parameter asksPeers: See `EngineConfiguration.asksPeersBeforeRaising`.
     private static func boot(
-        _ configuration: KraftConfiguration, adapter: String?, location: (GroupAdapters, Int)?,
+        _ configuration: KraftConfiguration, asksPeers: Bool, adapter: String?,
+        location: (GroupAdapters, Int)?,
         loop: EventLoop, hub: EventHub, keyspaces: Keyspaces, memory: MemoryWatch?,
         whenFenced: @escaping @Sendable () -> Void
     ) throws(KraftError) -> NodeRuntime {
@@ -98,11 +108,11 @@ final class NodeRuntime: Sendable {
         let lock = try lockFolder(configuration)
         let folder = Folder(configuration.dataDirectory)
         var directory = try FileLogDirectory(dataFolder: folder)
-        let isEarly = try LogFolder.earlyOwner(configuration.dataDirectory) != nil
         var generator = SystemRandomNumberGenerator()
         let bootID = UInt64.random(in: 1...(.max), using: &generator)
         var settings = configuration.engine
         settings.timing.markerInterval = .seconds(1)
+        settings.asksPeersBeforeRaising = asksPeers
         if let size = folder.fileSystemSizeBytes {
             // The logs of all adapters share the disk.
             settings.log = settings.log.fitted(
@@ -112,14 +122,10 @@ final class NodeRuntime: Sendable {
         let engine = try Engine(
             settings, directory: &directory, boot: bootID, seed: generator.next(),
             now: Instant(nanoseconds: EventLoop.clock), wire: configuration.wireFormat)
-        if isEarly {
-            logger.notice("the log was converted from format 2; the old version can't open it now")
+        if !asksPeers {
+            logger.notice("the data folder was raised", metadata: ["format": "\(engine.format)"])
         }
-        let transport =
-            configuration.makeTransport?()
-            ?? TCPTransport(inboundLimit: configuration.inboundConnectionLimit) {
-                configuration.encryption(of: "peer", as: .node(dials: $0))
-            }
+        let transport: any Transport = configuration.transport()
         let traps = try TrappedGroups(folder)
         let queue = SubmissionQueue(
             loop, requestLimit: configuration.submissionLimit,
@@ -200,5 +206,15 @@ final class NodeRuntime: Sendable {
             let isTaken = loop.execute { [driver] in body(driver, call) }
             return isTaken ? nil : .notRunning(call.group)
         }.get()
+    }
+}
+
+extension KraftConfiguration {
+    /// Makes a transport between nodes.
+    func transport() -> any Transport {
+        makeTransport?()
+            ?? TCPTransport(inboundLimit: inboundConnectionLimit) {
+                encryption(of: "peer", as: .node(dials: $0))
+            }
     }
 }

@@ -71,6 +71,9 @@ public struct QuorumRecovery {
         recovered = try LogRecovery.recover(
             &directory, node: owner.node, clusterID: owner.clusterID, limits: limits,
             seed: dice.next())
+        try recovered.raise(
+            in: &directory, node: owner.node, clusterID: owner.clusterID, limits: limits,
+            dice: &dice)
         node = owner.node
         var bootEpoch = recovered.lists.epochs.last ?? .init(number: 0, boot: 0)
         // If the end of the log was lost, skip the numbers of any starts that were lost with it.
@@ -248,8 +251,7 @@ public struct QuorumRecovery {
 
     /// Appends the entry that makes the group skip the versions and ids of lost entries.
     private mutating func writeSkip(to id: GroupID, at position: EntryPosition) {
-        guard let now, recovered.lists.format >= .withGroupRules, position.term > .zero
-        else { return }
+        guard let now, position.term > .zero else { return }
         var (order, entry) = (ByteWriter(), ByteWriter())
         RangeOrder.skip(upTo: now).encode(into: &order)
         entry.write(UInt32(order.count))

@@ -8,6 +8,10 @@ import RaftCore
 ///    its data folder with it. Older programs refuse that folder. Until then the node can go back.
 /// 2. A node that has heard that all folders are marked uses the format, and tells the others. From
 ///    then on it refuses nodes that can't read it.
+///
+/// No node runs in a format below `FormatVersion.oldest`, because `Engine.init` raises an older folder.
+/// A new cluster begins in the newest format. A node that joins a cluster, or has lost its folder,
+/// begins in the oldest, and learns from its peers which one the cluster uses.
 extension Engine {
     /// The format that the cluster uses, as far as this node knows. A kind of entry, record or part
     /// that is newer must not be written: see `require`.
@@ -58,32 +62,31 @@ extension Engine {
             marked = min(marked, report.folderFormat)
         }
         // A node without peers and groups may be about to join a cluster with an older format.
-        guard !links.roster.hasLeft, !isAlone || groups.liveCount > 0 || formats.isFounding else {
-            return
-        }
+        guard !links.roster.hasLeft, !isAlone || groups.liveCount > 0 else { return }
         log.mark(readable)
         use(marked)
     }
 
-    /// Declares that this node joins no other cluster, so that its format rises before it has a
-    /// peer or a group.
-    package mutating func foundCluster() { formats.isFounding = true }
+    /// Lets a new cluster begin in the format that this node's folder is marked with, without waiting
+    /// for the other founders. Does nothing if there is a sign that the cluster exists already.
+    package mutating func foundCluster() {
+        guard !hasBegun, !isForgetful, ownRefusal == nil, !links.roster.isSuccessor else { return }
+        use(min(log.folderFormat, formats.newest))
+    }
+
+    /// This record precedes everything of its format in the log. So a crash can't lose the record and
+    /// keep data in that format.
+    mutating func recordFormat() {
+        var lists = NodeLists()
+        lists.format = format
+        _ = writeRecord(.nodeLists, lists)
+    }
 
     private mutating func use(_ format: FormatVersion) {
         guard formats.inUse < format else { return }
         formats.inUse = format
-        links.roster.ordersDepartures = format >= .withRetention
-        // This record precedes everything of the new format in the log. So a crash can't lose the
-        // record and keep data in that format.
-        var lists = NodeLists()
-        lists.format = format
-        _ = writeRecord(.nodeLists, lists)
+        recordFormat()
         effects.notices.append(.formatRaised(format))
-        if checks.hasAuditedTypes { touchAll() }
-        if mayWriteBaselines {
-            replays.hurry()
-            wakeAfterApply(at: replays.deadline)
-        }
         for index in links.peers.indices
         where links.peers[index].isReady && !links.peers[index].reads(format) {
             dropLink(index, now: turnTime)
@@ -120,9 +123,6 @@ extension Engine {
     }
 
     private mutating func tellFormats(to index: Int) {
-        guard formats.newest >= NodeMessage.Formats.first,
-            links.peers[index].reads(NodeMessage.Formats.first)
-        else { return }
         var writer = ByteWriter()
         writer.write(MessageTag.formats.rawValue)
         writer.write(log.folderFormat.rawValue)
@@ -139,8 +139,6 @@ struct Formats {
     fileprivate(set) var inUse: FormatVersion
     /// Marking the folder takes space for a segment. If there was none, this is when to try again.
     var nextMarking = Instant.zero
-    /// See `Engine.foundCluster`.
-    fileprivate var isFounding: Bool = false
 
     init(newest: FormatVersion, inUse: FormatVersion) {
         (self.newest, self.inUse) = (newest, inUse)

@@ -16,14 +16,6 @@ extension FormatVersion {
         return nil
     }
 
-    /// The node and cluster that a segment's header names; nil unless it is a valid header of
-    /// format 2.
-    package static func earlyOwner(of header: [UInt8]) -> LogReport.Owner? {
-        guard let header = header.withUnsafeBytes(SegmentHeader.decode), header.format == .early
-        else { return nil }
-        return LogReport.Owner(node: header.node, clusterID: header.clusterID)
-    }
-
     /// The node and cluster that a segment's header names; nil if the header is damaged.
     package static func owner(of header: [UInt8]) -> LogReport.Owner? {
         header.withUnsafeBytes(SegmentHeader.decode).map {
@@ -33,14 +25,15 @@ extension FormatVersion {
 
     /// Throws `storage` unless a program whose newest format is `newest` can open a log of this
     /// one.
-    package func checkReadable(by newest: FormatVersion = .newest) throws(KraftError) {
-        if self > newest {
+    package func checkReadable(by newest: FormatVersion = .rehearsal) throws(KraftError) {
+        if self > newest || self > .newest && !isKnown {
             throw KraftError(
                 .storage,
                 "the data folder was written by a newer version of Kraft: it has format \(self), and "
-                    + "this version reads up to format \(newest). Start the newer version on it")
+                    + "this version reads up to format \(FormatVersion.newest). Start the newer version on it"
+            )
         }
-        guard self >= .early else {
+        guard isKnown else {
             throw KraftError(
                 .storage,
                 "the data folder has format \(self), which no release of Kraft has written")

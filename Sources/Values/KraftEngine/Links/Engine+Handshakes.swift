@@ -223,17 +223,24 @@ extension Engine {
     mutating func sendFrame(
         _ kind: FrameKind, _ body: [UInt8], on connection: ConnectionID, binding: FrameBinding
     ) -> Block {
+        let block: Block = wire.frame(kind, body, binding: binding)
+        effects.sends.append((connection, block))
+        return block
+    }
+}
+
+extension WireFormat {
+    /// A block with a single frame.
+    func frame(_ kind: FrameKind, _ body: [UInt8], binding: FrameBinding) -> Block {
         var writer = FrameWriter(
-            headerSize: wire.headerSize, block: Block(capacity: body.count + 64),
-            binding: binding)
-        let target = writer.reserve(body.count, format: wire)
+            headerSize: headerSize, block: Block(capacity: body.count + 64), binding: binding)
+        let target = writer.reserve(body.count, format: self)
         body.withUnsafeBytes { bytes in
             if let source = bytes.baseAddress {
                 target.copyMemory(from: source, byteCount: bytes.count)
             }
         }
-        writer.seal(kind, format: wire)
-        effects.sends.append((connection, writer.block))
+        writer.seal(kind, format: self)
         return writer.block
     }
 }

@@ -78,6 +78,9 @@ struct Links: ~Copyable {
     /// The other nodes that are in the cluster.
     var members: [NodeID] { peers.indices.filter { !roster[$0].hasLeft }.map { peers[$0].node } }
 
+    /// Whether this data folder has ever been connected to another node.
+    var hasMetPeer: Bool { peers.indices.contains { roster[$0].identity.bootCount > 0 } }
+
     var readyNodes: [NodeID] { peers.indices.filter { peers[$0].isReady }.map { peers[$0].node } }
 
     // MARK: Former nodes

@@ -56,7 +56,7 @@ enum EntryKind: UInt8 {
     case stampedRoutedCommand = 9
     /// Advances the state machine to a time: 8 bytes of timestamp.
     case advance = 10
-    /// Entries of a log of format 2, which `LogMigration` has given these kinds. They are like
+    /// Entries of an old log, which `LogMigration` has given these kinds. They are like
     /// `noOp`, `command`, `routedCommand` and `sessionCommand`, except that a new leader renews no
     /// sessions, and that a command that can't be decoded is refused.
     case earlyNoOp = 11
@@ -146,7 +146,7 @@ struct SegmentHeader: Hashable {
         guard var reader = reader(bytes) else { return nil }
         do {
             let format = FormatVersion(UInt16(clamping: try reader.read(UInt32.self)))
-            guard (FormatVersion.early ... .newest).contains(format) else { return nil }
+            guard format.isKnown else { return nil }
             let node = NodeID(try reader.read(UInt32.self))
             return SegmentHeader(
                 number: try reader.read(), nonce: try reader.read(),

@@ -20,7 +20,7 @@ struct RecoveredLog {
     /// Identifies the data folder. Drawn at random when the folder is created.
     var store: UInt64 = 0
     /// The newest format that a segment is marked with.
-    var format = FormatVersion.oldest
+    var format = FormatVersion.unstated
     /// The first segment that counts, and the first batch from there on. Older segments are
     /// leftovers.
     var start: UInt64 = 1
@@ -36,6 +36,13 @@ struct RecoveredLog {
     /// Positions where acknowledged records may be lost. All groups that may be affected are
     /// marked. There may also be groups of which nothing else is left.
     var damages: [LogDamage] = []
+
+    /// Adds the next segment, which has no known batch yet.
+    mutating func addSegment(nonce: UInt64, sizeBytes: Int) {
+        nonces.append(nonce)
+        sizes.append(sizeBytes)
+        firstSequences.append(0)
+    }
 }
 
 /// A position in a log that doesn't hold what was written there.
@@ -131,7 +138,7 @@ struct LogRecovery {
     private var lastWrite: LastWrite?
     /// Valid only within `readBatch`. Kept for its capacity.
     private var records: [BatchHeader.Record] = []
-    /// Segments whose files still have format 2.
+    /// Segments whose files `LogMigration` has yet to replace.
     private var unconverted: [UInt64] = []
     /// Files with other numbers don't belong to the log.
     private static let segmentRange: Range<UInt64> = 1..<(1 << 31)
@@ -164,31 +171,28 @@ struct LogRecovery {
     /// Recovers the log in `directory`, or creates one if there is none.
     ///
     /// - `newest`: the newest format that the program reads, and that of a new log.
+    /// - `refusesOlderCluster`: see `EngineConfiguration.asksPeersBeforeRaising`.
     ///
     /// Throws the directory's errors, `conflict` for another node's log, and `storage` for a log of
     /// a newer format. Such logs stay unchanged.
     static func recover(
         _ directory: inout some LogDirectory, node: NodeID, clusterID: String,
-        limits: EngineConfiguration.LogLimits, seed: UInt64, newest: FormatVersion = .newest
+        limits: EngineConfiguration.LogLimits, seed: UInt64, newest: FormatVersion = .newest,
+        refusesOlderCluster: Bool = false
     ) throws(KraftError) -> RecoveredLog {
         var dice = Dice(seed: seed)
-        var numbers = try directory.segmentNumbers().filter { segmentRange.contains($0) }
-        if numbers.isEmpty {
+        if try segmentNumbers(in: &directory).isEmpty {
             let store = max(1, dice.next())
             try directory.prepare(
                 .make(
                     number: 1, nonce: dice.next(), sizeBytes: limits.segmentSizeBytes, node: node,
                     store: store, clusterID: clusterID, format: newest))
-            numbers = [1]
         }
         // The node may have stopped before a sync. Only what is durable may be trusted.
         try directory.sync()
-        let owner = (node, clusterID)
-        var recovery = try read(
-            LogRecovery(firstSegment: numbers[0]), numbers, &directory, owner, limits, newest)
-        if let again = recovery.restarted {
-            recovery = try read(again, numbers, &directory, owner, limits, newest)
-        }
+        var recovery: LogRecovery = try read(
+            &directory, node: node, clusterID: clusterID, limits: limits, newest: newest)
+        if refusesOlderCluster, recovery.log.isOfOlderCluster { throw .olderFolder }
         try LogMigration.store(recovery.unconverted, in: &directory)
         let isEndLost = recovery.judgeEnd()
         recovery.log.isEndLost = isEndLost
@@ -203,6 +207,25 @@ struct LogRecovery {
                 &directory, limits: limits, node: node, clusterID: clusterID, dice: &dice)
         }
         return recovery.log
+    }
+
+    private static func segmentNumbers(
+        in directory: inout some LogDirectory
+    ) throws(KraftError) -> [UInt64] {
+        try directory.segmentNumbers().filter { segmentRange.contains($0) }
+    }
+
+    /// Reads the log in `directory`, and changes nothing there.
+    static func read(
+        _ directory: inout some LogDirectory, node: NodeID, clusterID: String,
+        limits: EngineConfiguration.LogLimits, newest: FormatVersion
+    ) throws(KraftError) -> LogRecovery {
+        let numbers: [UInt64] = try segmentNumbers(in: &directory)
+        let beginning = LogRecovery(firstSegment: numbers.first ?? 1)
+        let recovery: LogRecovery = try read(
+            beginning, numbers, &directory, (node, clusterID), limits, newest)
+        guard let again = recovery.restarted else { return recovery }
+        return try read(again, numbers, &directory, (node, clusterID), limits, newest)
     }
 
     private static func read(
@@ -346,11 +369,12 @@ struct LogRecovery {
         let next = min(max(log.end.segment, used) + 1, present)
         if position(of: next) >= log.nonces.count {
             let nonce = dice.next()
+            let format: FormatVersion = max(log.format, .oldest)
             // If something was lost, the evidence must stay.
             let isTailNeeded = !log.damages.isEmpty || log.isEndLost
             var segment = SegmentPreparation.make(
                 number: next, nonce: nonce, sizeBytes: limits.segmentSizeBytes, node: node,
-                store: log.store, clusterID: clusterID, format: log.format)
+                store: log.store, clusterID: clusterID, format: format)
             if !isTailNeeded {
                 let largest = log.groups.map { Int(clamping: $0.snapshot?.byteCount ?? 0) }.max()
                 segment.spareBytes = limits.snapshotReserve(largest: largest ?? 0)
@@ -362,9 +386,8 @@ struct LogRecovery {
                 guard !isTailNeeded else { throw error }
                 return try blankTail(&directory)
             }
-            log.nonces.append(nonce)
-            log.sizes.append(limits.segmentSizeBytes)
-            log.firstSequences.append(0)
+            log.addSegment(nonce: nonce, sizeBytes: limits.segmentSizeBytes)
+            log.format = format
         }
         log.end = LogPosition(segment: next, offset: LogFormat.blockSize)
     }
@@ -423,19 +446,19 @@ struct LogRecovery {
         while log.firstSegment + UInt64(log.nonces.count) < number {
             let missing = log.firstSegment + UInt64(log.nonces.count)
             lose(missing, 0, "the segment is missing")
-            addSegment(nonce: 0, size: 0)
+            log.addSegment(nonce: 0, sizeBytes: 0)
         }
         guard let header = SegmentHeader.decode(bytes), header.number == number,
             log.store == 0 || log.store == header.store
         else {
             lose(number, 0, "the segment's header is damaged, or another log's")
             rests.append(Rest(segment: number, offset: 0, kind: .known))
-            addSegment(nonce: 0, size: bytes.count)
+            log.addSegment(nonce: 0, sizeBytes: bytes.count)
             return
         }
         log.store = header.store
         log.format = max(log.format, header.format)
-        addSegment(nonce: header.nonce, size: bytes.count)
+        log.addSegment(nonce: header.nonce, sizeBytes: bytes.count)
         var offset = LogFormat.blockSize
         while true {
             if let size = readBatch(bytes, number, offset, nonce: header.nonce, visit: visit) {
@@ -459,12 +482,6 @@ struct LogRecovery {
             kind = .known
         }
         rests.append(Rest(segment: number, offset: offset, kind: kind))
-    }
-
-    private mutating func addSegment(nonce: UInt64, size: Int) {
-        log.nonces.append(nonce)
-        log.sizes.append(size)
-        log.firstSequences.append(0)
     }
 
     /// The next offset with a batch whose write began after everything expected at `start` had been

@@ -37,7 +37,7 @@ struct NodeLists {
     /// The log was damaged once, so groups that were here may be completely forgotten.
     var isForgetful = false
     /// The format that the cluster uses.
-    var format = FormatVersion.oldest
+    var format = FormatVersion.unstated
 
     init() {}
 
@@ -45,7 +45,6 @@ struct NodeLists {
 
     mutating func note(_ boot: BootRecord) {
         self.boot = boot
-        if boot.isEarly { format = max(format, .converted) }
         note(BootEpoch(number: boot.bootCount, boot: boot.boot))
     }
 
@@ -131,13 +130,13 @@ struct NodeLists {
 }
 
 extension NodeLists: BinaryCodable {
-    /// The lists were converted from format 2.
+    /// `LogMigration` has converted the lists.
     static let earlyFlag: UInt8 = 4
     private static let formatFlag: UInt8 = 8
     private static let batchesFlag: UInt8 = 16
     private static let retentionFlag: UInt8 = 32
 
-    /// The tombstones that only the section of `FormatVersion.withRetention` can hold.
+    /// The tombstones that only the section behind `retentionFlag` can hold.
     private var expiring: [Tombstone] { tombstones.filter { $0.need != .always } }
     private var hasRetentionSection: Bool { horizon != Roster.Horizon() || !expiring.isEmpty }
 
@@ -146,16 +145,8 @@ extension NodeLists: BinaryCodable {
         epochs.contains { $0.firstBatch != .max } || neighbours.contains { $0.identity.durable > 0 }
     }
 
-    /// Clears the batch numbers, so that a program that knows only the oldest format can read the
-    /// encoding.
-    mutating func forgetBatches() {
-        for index in epochs.indices { epochs[index].firstBatch = .max }
-        for index in neighbours.indices { neighbours[index].identity.durable = 0 }
-    }
-
     func encode(into writer: inout ByteWriter) {
-        // A program that reads only the oldest format doesn't know the flag.
-        let formatFlag = format > .oldest ? NodeLists.formatFlag : 0
+        let formatFlag = format != .unstated ? NodeLists.formatFlag : 0
         let batchesFlag = namesBatches ? NodeLists.batchesFlag : 0
         let retentionFlag: UInt8 = hasRetentionSection ? NodeLists.retentionFlag : 0
         let ownFlags: UInt8 = UInt8(boot == nil ? 0 : 1) | UInt8(isForgetful ? 2 : 0)
@@ -196,7 +187,7 @@ extension NodeLists: BinaryCodable {
         isForgetful = flags & 2 != 0
         if flags & NodeLists.formatFlag != 0 {
             format = FormatVersion(try reader.read())
-            guard format > .oldest, format <= .newest else { throw ByteReader.Malformed() }
+            guard format > .unstated, format.isKnown else { throw ByteReader.Malformed() }
         }
         if flags & 1 != 0 {
             boot = try BootRecord(from: &reader, isEarly: flags & NodeLists.earlyFlag != 0)

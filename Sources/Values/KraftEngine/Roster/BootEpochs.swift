@@ -33,7 +33,7 @@ struct BootEpochs {
         let bootCount = max(lists.boot?.bootCount ?? 0, lists.epochs.last?.number ?? 0)
         let promised = recovered.lists.boot?.holdMilliseconds ?? 0
         let isBootLost = recovered.isEndLost || bootCount > (lists.boot?.bootCount ?? 0)
-        // The founding says how the cluster began, and logs of format 2 have none. The configured
+        // The founding says how the cluster began, and converted logs have none. The configured
         // members may have changed since, so a founding counts only if the program has stated one.
         let isStated = lists.boot?.isEarly == true && !founding.settings.isEmpty
         record = BootRecord(
@@ -47,6 +47,16 @@ struct BootEpochs {
             number: record.bootCount, boot: boot, firstBatch: recovered.nextSequence)
         let held = max(promised, isBootLost ? record.holdMilliseconds : 0)
         votesHeldUntil = now + .milliseconds(UInt64(held))
+    }
+
+    init(
+        _ recovered: RecoveredLog, of configuration: EngineConfiguration, boot: UInt64, now: Instant
+    ) {
+        let newStore: UInt64 = Succession(of: configuration.node, in: recovered.lists).newStore
+        self.init(
+            recovered, store: newStore == 0 ? recovered.store : newStore, boot: boot,
+            leaseMilliseconds: configuration.leaseMilliseconds, founding: configuration.founding,
+            now: now)
     }
 
     /// How many sequence numbers to skip. If the end of the log is lost, boot epochs that peers

@@ -20,7 +20,7 @@ struct BootRecord: Hashable, BinaryCodable {
     var boot: UInt64
     /// How the cluster began: its first nodes, and the settings that all nodes must share.
     var founding = Founding.unknown
-    /// The record was read from a log of format 2, where it ends before the founding.
+    /// The record comes from a log that `LogMigration` has converted, and ends before the founding.
     private(set) var isEarly = false
 
     /// How long the next boot epoch must refuse to vote.
@@ -52,7 +52,7 @@ struct BootRecord: Hashable, BinaryCodable {
         try self.init(from: &reader, isEarly: reader.remaining == BootRecord.earlySize)
     }
 
-    /// The size of a record of format 2.
+    /// The size of such a record.
     private static let earlySize = 32
 
     init(from reader: inout ByteReader, isEarly: Bool) throws(ByteReader.Malformed) {

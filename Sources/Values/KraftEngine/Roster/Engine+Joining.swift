@@ -31,8 +31,8 @@ extension Engine {
         let nonce = dice.next()
         links.joining.greeted(nonce: nonce)
         // A member that only wants the others' addresses names itself as the expected receiver.
-        // Nodes of format 3 refuse such a hello.
-        let hello = ownHello(to: configuration.onlyFinds ? configuration.node : .none, nonce: nonce)
+        var hello = ownHello(to: configuration.onlyFinds ? configuration.node : .none, nonce: nonce)
+        if !hasBegun, !links.hasMetPeer { hello.formats = .unstated...formats.newest }
         sendFrame(.join, hello.encoded(), on: connection, binding: .opening)
     }
 
@@ -43,7 +43,7 @@ extension Engine {
         case .incomplete: break
         case .greeted(let hello):
             if links.joining.isReturning, !mayReturn(through: hello) { return endJoining(now: now) }
-            guard let rejection = rejection(toHistoryOf: hello) else {
+            guard let rejection = hello.rejectionAsSeed ?? rejection(toHistoryOf: hello) else {
                 sendFrame(.proof, [], on: connection, binding: links.joining.proofBinding)
                 return
             }
@@ -120,9 +120,9 @@ extension Engine {
         if !links.roster.isMember(hello.node), links.mayMissDepartures(now: turnTime) {
             return "this node hasn't heard from its cluster yet"
         }
-        // Only a folder that has been in a cluster has a founding, or has raised its format.
+        // Only a folder that has been in a cluster has a founding, or states its format.
         if links.roster.mayHaveForgotten(hello.node),
-            hello.founding.isKnown || hello.formats.lowerBound > .oldest
+            hello.founding.isKnown || hello.formats.lowerBound > .unstated
         {
             return Roster.hasLeftWithFolder(hello.node)
         }
@@ -164,5 +164,14 @@ extension Engine {
         sendFrame(
             .roster, writer.bytes, on: handshake.connection, binding: handshake.binding)
         effects.closes.append(handshake.connection)
+    }
+}
+
+extension Hello {
+    /// Why no node of this version may join through the sender; nil if one may.
+    fileprivate var rejectionAsSeed: String? {
+        guard formats.lowerBound < .oldest else { return nil }
+        return "node \(node) runs in format \(formats.lowerBound), and this version works only "
+            + "with nodes in format \(FormatVersion.oldest). \(KraftError.upgradeRemedies)"
     }
 }

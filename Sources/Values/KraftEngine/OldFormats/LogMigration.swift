@@ -1,3 +1,5 @@
+import RaftCore
+
 /// Converts the files (segments) of a log that an old release wrote in format 2, when the log is
 /// opened.
 ///
@@ -13,7 +15,8 @@ enum LogMigration {
     /// Loads a segment, and converts it in memory if it has format 2. Throws the directory's
     /// errors, and `storage` for a format that can't be read.
     static func load(
-        _ number: UInt64, from directory: inout some LogDirectory, newest: FormatVersion = .newest
+        _ number: UInt64, from directory: inout some LogDirectory,
+        newest: FormatVersion = .rehearsal
     ) throws(KraftError) -> (block: Block, isConverted: Bool) {
         let block = try directory.load(segment: number)
         try SegmentHeader.format(block.bytes)?.checkReadable(by: newest)
@@ -97,6 +100,32 @@ extension EntryKind {
         case .routedCommand: .earlyRoutedCommand
         case .sessionCommand: .earlySessionCommand
         default: nil
+        }
+    }
+}
+
+extension FormatVersion {
+    /// The node and cluster that a segment's header names; nil unless it is a valid header of
+    /// format 2.
+    package static func earlyOwner(of header: [UInt8]) -> LogReport.Owner? {
+        guard let header = header.withUnsafeBytes(SegmentHeader.decode), header.format == .early
+        else { return nil }
+        return LogReport.Owner(node: header.node, clusterID: header.clusterID)
+    }
+}
+
+extension Engine {
+    /// Collects an "early" command, which comes from a log of format 2. All
+    /// entries of a run have the same term, so either all of its commands are early or none.
+    @inline(never)
+    mutating func collectEarly(
+        _ slot: GroupSlot, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer
+    ) {
+        applyScratch.isEarly = true
+        switch kind {
+        case .earlyRoutedCommand: collectRouted(slot, index, bytes)
+        case .earlySessionCommand: collectInSession(slot, index, bytes)
+        default: collect(slot, index, bytes)
         }
     }
 }
