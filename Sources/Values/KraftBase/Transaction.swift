@@ -45,7 +45,7 @@ public struct Transaction: Hashable, Sendable {
     package var needsReplies = false
     /// Whether the transaction may exceed `partLimit` and `sizeLimitBytes`, up to the bulk limits.
     /// It is then sent in pieces, and values that it only replaces don't count for
-    /// `valueLimitBytes`. Needs format 4, and isn't allowed in a session.
+    /// `valueLimitBytes`. It isn't allowed in a session.
     package var allowsBulk = false
     /// With more parts, a transaction that `allowsBulk` is sent in pieces, and can't wait in line for
     /// locks. Only the coordinator knows this.

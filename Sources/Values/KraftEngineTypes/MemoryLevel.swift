@@ -1,7 +1,7 @@
 /// How full a node's memory is. Leaders use the levels of a group's nodes to refuse commands that
 /// add data, and to evict keys: see `Engine+Memory`.
 ///
-/// From format 4 on, nodes send their level in each beat (the periodic message between two nodes).
+/// Nodes send their level in each beat (the periodic message between two nodes).
 /// It is encoded in seven bits, so it is coarse.
 package struct MemoryLevel: Hashable, Sendable {
     /// From this level on, health checks warn and replicas are moved to other nodes.

@@ -8,7 +8,7 @@ public struct BackupFacts: Hashable, Sendable {
     public var byteCount: UInt64
     /// XXH3 of the whole file.
     public var checksum: UInt64
-    /// The file was written in format 2, by a node that hashed whole keys.
+    /// The file has `EngineState.earlyVersion`, so the node that wrote it hashed whole keys.
     package var isEarly = false
 
     public init(name: SnapshotName, owner: SnapshotOwner, byteCount: UInt64, checksum: UInt64) {

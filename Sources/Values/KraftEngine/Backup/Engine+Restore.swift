@@ -9,7 +9,7 @@ import RaftCore
 /// once. Each slice is sent in pieces of one entry each. `RestorePlan` says which order is next.
 /// This extension proposes and applies the orders.
 extension Engine {
-    /// Proposes an order. The cluster must use `FormatVersion.restores`.
+    /// Proposes an order.
     ///
     /// Refused with `staleRoute` if the group has changed since the order was made, `conflict`
     /// while it transfers keys to or from another group, `tooLarge` if the slice exceeds the limit,
@@ -17,7 +17,6 @@ extension Engine {
     package mutating func order(
         _ order: RestoreOrder, _ slot: GroupSlot, token: RequestToken, deadline: Instant
     ) {
-        guard format >= .restores else { return refuse(.local(token), .badChange) }
         if case .load(let piece) = order,
             let staged = groups[slot].keyRange?.restoration?.staged,
             staged.reduce(piece.bytes.count, { $0 + $1.count }) > format.partLimitBytes
@@ -132,9 +131,4 @@ extension Group {
     /// The group serves nothing, because a backup is being restored.
     @inline(__always)
     var isClosed: Bool { cold.state?.pointee.keyRange?.restoration?.isClosed ?? false }
-}
-
-extension FormatVersion {
-    /// The first format with backups that are one cut, and with `RestoreOrder`.
-    package static var restores: FormatVersion { FormatVersion(4) }
 }

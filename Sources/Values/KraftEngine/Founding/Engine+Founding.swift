@@ -201,7 +201,7 @@ extension Engine {
 extension Group {
     /// Whether the group's snapshot may contain users' data.
     ///
-    /// Applying a command sets the group's clock, except in format 2. So this also counts entries:
+    /// Applying a command sets the group's clock, except in a converted log. So this also counts entries:
     /// an unused group has only one for each term, and one that says which keys it owns.
     fileprivate var hasDataInSnapshot: Bool {
         let position = raft.snapshot

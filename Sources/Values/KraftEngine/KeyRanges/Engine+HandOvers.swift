@@ -287,9 +287,8 @@ extension Engine {
     }
 
     private func clocks(ofGiver slot: GroupSlot, mayHaveDeadlines: Bool, now: Instant)
-        -> HandOverClocks?
+        -> HandOverClocks
     {
-        guard format >= .handOverClocks else { return nil }
         let otherwise: HandOverClocks.Deadlines = mayHaveDeadlines ? .fixed : .absent
         return HandOverClocks(
             deadlines: checks.isPostponable(slot) ? .postponable : otherwise,

@@ -24,7 +24,7 @@ extension Engine {
     /// other keys.
     ///
     /// - Parameter least: The group continues at this epoch, if that is later than `epoch`. Such a
-    ///   jump is refused with `conflict` in format 3, and during a hand-over (a transfer of keys
+    ///   jump is refused with `conflict` during a hand-over (a transfer of keys
     ///   between two existing groups).
     package mutating func own(
         _ part: KeyPart, _ slot: GroupSlot, at epoch: Epoch, atLeast least: Epoch = .first,
@@ -33,7 +33,6 @@ extension Engine {
         guard least > epoch else {
             return order(.own(part, at: epoch), slot, .local(token), deadline: deadline)
         }
-        guard format >= .withReusedNames else { return refuse(.local(token), .conflict) }
         order(.raise(part, at: epoch, to: least), slot, .local(token), deadline: deadline)
     }
 

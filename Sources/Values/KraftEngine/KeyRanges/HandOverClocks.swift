@@ -65,8 +65,3 @@ extension HandOverClocks: BinaryCodable {
         receiver = GroupTime(milliseconds: try reader.readNumber())
     }
 }
-
-extension FormatVersion {
-    /// The first format whose hand-overs compare the groups' clocks.
-    static var handOverClocks: FormatVersion { FormatVersion(4) }
-}

@@ -13,7 +13,7 @@ import RaftCore
 enum RangeOrder: Hashable {
     /// The group keeps track of its keys from now on, and owns these.
     case own(KeyPart, at: Epoch)
-    /// Like `own`, and the group's epoch also jumps to a later one. Needs format 4.
+    /// Like `own`, and the group's epoch also jumps to a later one.
     case raise(KeyPart, at: Epoch, to: Epoch)
     /// These keys get a group of their own. Without `keepsKinds`, which needs format 5, a group
     /// with learners or witnesses refuses the order.
@@ -89,7 +89,7 @@ enum RangeOrder: Hashable {
         /// own machine has a different type.
         var machine: String
         var epoch: Epoch
-        /// Nil in format 3. Then the receiver takes the later clock, postpones nothing, and renews
+        /// Nil only in old entries. Then the receiver takes the later clock, postpones nothing, and renews
         /// all sessions.
         var clocks: HandOverClocks?
     }

@@ -52,11 +52,9 @@ extension Engine {
     }
 
     /// Calls the peers at once. A restarted node does this because its peers have backed off to
-    /// dialling about once a second. Nodes of format 3 would refuse the call.
+    /// dialling about once a second.
     package mutating func callPeers(now: Instant) {
-        guard formats.inUse >= .withPeerDialing, !slots.isEmpty, !links.roster.hasLeft else {
-            return
-        }
+        guard !slots.isEmpty, !links.roster.hasLeft else { return }
         for index in links.peers.indices where links.isCall(index) {
             links.peers[index].link.postponeDial(until: now)
         }
@@ -82,8 +80,7 @@ extension Engine {
         out.put(bootEpochs.record.leaseMilliseconds)
         out.put((clock.wall?.time(at: now) ?? .zero).milliseconds)
         out.put((clock.isSettled ? clock.time(at: now) : .zero).milliseconds)
-        let level = formats.inUse >= .withMemoryLevels ? memory.code : 0
-        out.put(UInt8(disk.isBurdened ? 1 : 0) | level << 1)
+        out.put(UInt8(disk.isBurdened ? 1 : 0) | memory.code << 1)
     }
 
     mutating func onBeat(_ index: Int, _ beat: NodeMessage.Beat, now: Instant) {
@@ -264,8 +261,7 @@ extension Engine {
         // A node that was restarted has forgotten what it was fetching.
         if links.peers[index].report.boot != hello.boot { endServes(to: node, now: now) }
         links.peers[index].connected(hello, pause: timing.reconnectMinimum, now: now)
-        let tellsDurable = min(formats.newest, hello.formats.upperBound) >= .withDurableBatches
-        links.peers[index].toldDurable = tellsDurable ? 0 : .max
+        links.peers[index].toldDurable = 0
         if links.roster.announced(hello.address, at: index, isReached: !links.isCall(index)) {
             _ = writeRecord(.roster, links.roster[index].record)
         }

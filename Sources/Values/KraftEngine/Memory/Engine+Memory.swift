@@ -72,8 +72,7 @@ extension Engine {
     /// How many thousandths of its keys a group should evict now. 0 unless this node leads it, and
     /// the nodes of all its replicas allow that.
     package func evictionPerMille(of slot: GroupSlot) -> Int {
-        guard isMemoryShort, groups[slot].raft.isLeader, formats.inUse >= .withMemoryLevels
-        else { return 0 }
+        guard isMemoryShort, groups[slot].raft.isLeader else { return 0 }
         let levels = levels(of: slot).map(\.level)
         return levels.allSatisfy(\.evicts) ? levels.map(\.evictionPerMille).max() ?? 0 : 0
     }

@@ -190,7 +190,6 @@ struct WaitingRead {
     }
 
     /// Set in the number of a request for a read index if the leader may answer from its lease.
-    /// Earlier versions ignore the bit and echo it.
     static var leaseBit: UInt64 { 1 << 63 }
 
     var origin: Origin

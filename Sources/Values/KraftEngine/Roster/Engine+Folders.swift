@@ -97,7 +97,7 @@ extension Engine {
 
     /// Logs how far a peer's log is durable, if that has changed.
     mutating func recordDurable(of index: Int, now: Instant) {
-        guard formats.inUse >= .withDurableBatches, hasLogRoom, !disk.isBurdened,
+        guard hasLogRoom, !disk.isBurdened,
             let update = links.roster.takeUnloggedDurable(at: index)
         else { return }
         links.peers[index].nextDurableRecord = now + .seconds(1)

@@ -224,7 +224,6 @@ extension Engine {
         lists.format = formats.inUse
         lists.epochs = bootEpochs.newest
         links.roster.add(to: &lists, configured: configuration.peers)
-        if formats.inUse < .withDurableBatches { lists.forgetBatches() }
         return lists
     }
 }

@@ -12,7 +12,7 @@ struct PeerIdentity: Hashable, BinaryCodable {
     var bootCount: UInt64 = 0
     var boot: UInt64 = 0
     /// Since that start, the peer has reported its log durable up to this batch. Not part of the
-    /// encoding, because format 3 lacks it.
+    /// encoding: hellos and node lists have it in a later section.
     var durable: UInt64 = 0
 
     /// A reason if `hello` comes from an older copy of this folder. Nil otherwise, also if it comes

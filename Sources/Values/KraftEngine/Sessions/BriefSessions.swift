@@ -220,18 +220,10 @@ extension BriefSessions {
     }
 }
 
-extension FormatVersion {
-    /// The first format with brief sessions. From this format on, a leader change extends sessions
-    /// by the time between two session entries, and doesn't restart their time to live.
-    static var briefSessions: FormatVersion { FormatVersion(4) }
-}
-
 extension Engine {
-    /// The start time for a brief session that begins now. Nil if brief sessions are unavailable,
-    /// because the cluster's format is too old or this node doesn't know the time.
+    /// The start time for a brief session that begins now. Nil if this node doesn't know the time.
     package func sessionStartTime(now: Instant) -> GroupTime? {
         let time = clock.time(at: now)
-        return format >= .briefSessions && clock.isSettled && time < SessionTag.startTimeLimit
-            ? time : nil
+        return clock.isSettled && time < SessionTag.startTimeLimit ? time : nil
     }
 }

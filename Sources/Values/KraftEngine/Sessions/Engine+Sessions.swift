@@ -23,11 +23,6 @@ extension Engine {
         route: Epoch? = nil, token: RequestToken, deadline: Instant, now: Instant
     ) {
         guard tag.isSound else { return refuse(.local(token), .malformed) }
-        // The cluster's format is too old for brief sessions, which need no opening. This refusal
-        // makes the client open a session instead.
-        guard tag.isValid || format >= .briefSessions else {
-            return refuse(.local(token), .sessionExpired)
-        }
         proposeEntry(slot, .sessionCommand, token: token, deadline: deadline) { writer in
             SessionEntry.write(tag, route: route?.rawValue ?? 0, command, into: &writer)
         }
@@ -41,8 +36,8 @@ extension Engine {
         now: Instant
     ) {
         guard change.isValid else { return refuse(.local(token), .malformed) }
-        proposeEntry(slot, .session, token: token, deadline: deadline) { [format] writer in
-            SessionEntry.write(change, format: format, into: &writer)
+        proposeEntry(slot, .session, token: token, deadline: deadline) { writer in
+            SessionEntry.write(change, into: &writer)
         }
     }
 

@@ -12,10 +12,11 @@ enum SessionEntry {
     /// The header of a change: stamp and type of change.
     static let changeHeaderSize = 9
 
+    /// Only old entries have this type. It leaves the table under `SessionTable.followsOldRules`.
     private static let open: UInt8 = 1
     private static let touch: UInt8 = 2
     private static let close: UInt8 = 3
-    /// Like `open`, and the group's table follows the rules of format 4 from then on.
+    /// Opens a session. The group's table follows the present rules from then on.
     private static let upgradingOpen: UInt8 = 4
 
     struct Command {
@@ -47,13 +48,11 @@ enum SessionEntry {
         (0, tag.session.rawValue.littleEndian, tag.sequence.littleEndian, route.littleEndian)
     }
 
-    static func write(
-        _ change: SessionChange, format: FormatVersion = .oldest, into writer: inout ByteWriter
-    ) {
+    static func write(_ change: SessionChange, into writer: inout ByteWriter) {
         writer.write(UInt64(0))
         switch change {
         case .open(let id, let ttl):
-            writer.write(format >= .briefSessions ? upgradingOpen : open)
+            writer.write(upgradingOpen)
             writer.write(id.rawValue)
             writer.write(ttl)
         case .touch(let ids):
@@ -67,7 +66,7 @@ enum SessionEntry {
 
     // MARK: Reading
 
-    /// Whether the change switches the table to the rules of format 4. The payload must be valid.
+    /// Whether the change switches the table to the present rules. The payload must be valid.
     static func isUpgrading(_ payload: UnsafeRawBufferPointer) -> Bool {
         payload[changeHeaderSize - 1] == upgradingOpen
     }

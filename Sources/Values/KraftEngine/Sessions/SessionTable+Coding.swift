@@ -36,7 +36,7 @@ extension SessionTable {
         return writer.bytes.withUnsafeBytes { LogFormat.checksum($0, seed: 0) }
     }
 
-    /// - `isEarly`: the table was written in format 2, which has no byte of flags.
+    /// - `isEarly`: the table is part of an early `EngineState`, and has no byte of flags.
     init(from reader: inout ByteReader, isEarly: Bool = false) throws(ByteReader.Malformed) {
         clock = try reader.readNumber()
         let flags = isEarly ? 0 : try reader.read(UInt8.self)

@@ -7,8 +7,8 @@ import RaftCore
 /// every command that took effect in either group, so no retry takes effect again.
 extension SessionTable {
     /// Merges in another group's sessions without regard to that group's clock: every open session
-    /// gets its whole time to live again. Restores use this, and so do moves of keys that were
-    /// logged in disk format 3. Later moves use `absorb`, which keeps the remaining times.
+    /// gets its whole time to live again. Restores use this, and so do old entries that move
+    /// keys without `HandOverClocks`. Other moves use `absorb`, which keeps the remaining times.
     ///
     /// - `time`: the group's clock.
     mutating func unite(with other: SessionTable, at time: GroupTime) {

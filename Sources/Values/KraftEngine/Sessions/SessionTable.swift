@@ -48,8 +48,7 @@ struct SessionTable: Sendable {
     private var earliestExpiry: UInt64 = .max
     /// The leader has changed since the last session entry.
     var isRenewalDue = false
-    /// Nil until the group applies an entry that needs format 4 for its sessions. While this is
-    /// nil, the table keeps the encoding and the rules of format 3.
+    /// Nil while the table `followsOldRules`.
     var brief: BriefSessions?
 
     struct Session: Sendable {
@@ -108,7 +107,7 @@ struct SessionTable: Sendable {
         (sessions + (brief?.sessions ?? [])).contains { $0.records.contains(where: \.isExplained) }
     }
 
-    /// From now on the rules of format 4 apply.
+    /// From now on the present rules apply.
     mutating func upgrade() { if brief == nil { brief = BriefSessions() } }
 
     // MARK: Time
@@ -141,8 +140,7 @@ struct SessionTable: Sendable {
     /// Notes that a new leader's term has begun.
     ///
     /// No client could use its session while the group had no leader. The time between the last
-    /// session entry and the next therefore doesn't count towards expiry. In format 3, each session
-    /// gets its whole time to live again instead.
+    /// session entry and the next therefore doesn't count towards expiry.
     mutating func leaderChanged() { isRenewalDue = !isEmpty }
 
     /// Advances the clock and performs a renewal that is due. Expires no session.
@@ -150,7 +148,7 @@ struct SessionTable: Sendable {
         let before = clock
         clock = max(clock, time)
         guard isRenewalDue else { return }
-        guard brief != nil else { return renewAll() }
+        guard !followsOldRules else { return renewAll() }
         isRenewalDue = false
         delayExpiry(by: clock - before)
     }

@@ -5,12 +5,9 @@ import RaftCore
 /// clock and key ranges. A snapshot stores it before the state machine's data, because compaction
 /// drops the entries that it was built from. It reflects all entries up to the snapshot's position.
 struct EngineState {
-    /// The encoding of format 5. It is written only if the group has rules or an unfinished split.
-    /// Otherwise `plainVersion` is written.
+    /// Written only if the group has rules or an unfinished split. Otherwise `plainVersion` is.
     private static let version: UInt8 = 3
     private static let plainVersion: UInt8 = 2
-    /// The encoding of format 2. It has neither a clock nor key ranges.
-    static let earlyVersion: UInt8 = 1
 
     var name: GroupName
     /// Distinguishes groups that use the same name one after another.
@@ -65,9 +62,7 @@ struct EngineState {
         configuration = .init(index: index, membership: try Membership(from: &reader))
         guard index <= position.index else { throw ByteReader.Malformed() }
         if try reader.readFlag() { sessions = try SessionTable(from: &reader, isEarly: isEarly) }
-        // In format 2, only session entries had timestamps. A replica that applies those entries
-        // arrives at this time too.
-        if isEarly { time = GroupTime(milliseconds: sessions?.clock ?? 0) }
+        if isEarly { time = earlyTime }
         var child: GroupID?
         if version > EngineState.plainVersion {
             rules = try GroupRules(from: &reader)
