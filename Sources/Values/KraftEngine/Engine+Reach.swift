@@ -72,7 +72,7 @@ extension Engine {
     /// A connected peer that hears `node` although this node doesn't, and so can relay calls to it.
     /// Nil if there is none.
     package func intermediary(to node: NodeID, now: Instant) -> NodeID? {
-        guard formats.inUse >= .withSteadyFaults, let target = links.peers.position(of: node),
+        guard let target = links.peers.position(of: node),
             links.peers[target].liveness.heardByOthersSince != .never, !links.roster[target].hasLeft
         else { return nil }
         let index = links.peers.indices.first {

@@ -260,7 +260,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
                 try add(file.machine.split(off: contested), to: &seen, from: summary.file)
             }
         }
-        try FormatVersion.newest.checkSlice(of: largest)
+        try Parcel.checkSlice(of: largest)
         return (itemCount, largest)
     }
 

@@ -19,7 +19,7 @@ extension Engine {
     ) {
         if case .load(let piece) = order,
             let staged = groups[slot].keyRange?.restoration?.staged,
-            staged.reduce(piece.bytes.count, { $0 + $1.count }) > format.partLimitBytes
+            staged.reduce(piece.bytes.count, { $0 + $1.count }) > Parcel.sizeLimitBytes
         {
             return refuse(.local(token), .tooLarge)
         }

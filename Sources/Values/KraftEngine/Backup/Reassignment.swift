@@ -146,8 +146,7 @@ extension Reassignment.Change: BinaryCodable {
 
 extension Engine {
     /// Proposes one change of a `Reassignment`. Refused with `staleRoute` if the group's epoch has
-    /// changed, and with `conflict` while its keys are changing or the cluster doesn't use
-    /// `FormatVersion.withGroupRules`.
+    /// changed, and with `conflict` while its keys are changing.
     ///
     /// - Parameter time: The true time. If it is given, the group skips the versions and ids that
     ///   lost groups may have given out.
@@ -155,7 +154,6 @@ extension Engine {
         _ change: Reassignment.Change, _ slot: GroupSlot, token: RequestToken, deadline: Instant,
         time: GroupTime? = nil
     ) {
-        guard format >= .withGroupRules else { return refuse(.local(token), .conflict) }
         if let time { order(.skip(upTo: time), slot, .engine, deadline: deadline) }
         if !groups[slot].hasKeyRange {
             order(.own(change.before, at: change.epoch), slot, .engine, deadline: deadline)

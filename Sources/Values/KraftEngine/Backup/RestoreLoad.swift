@@ -40,13 +40,6 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
     /// The memory that each replica will need. Valid until the first piece is taken.
     package var memoryBytes: Int { Machine.isOnDisk ? 0 : machine?.stateSize?.memoryBytes ?? 0 }
 
-    /// See `AuditedState.neededFormat`. Valid until the first piece is taken.
-    package var neededFormat: UInt16? {
-        if Machine.traits.partitionKey.isDeclared { return 8 }
-        if sessions?.needsFormat7 == true { return 7 }
-        return machine.flatMap { Machine.traits.audited?.recast($0).neededFormat }
-    }
-
     /// The next piece for a group; nil after the last. Throws `tooLarge` if the state machine can't
     /// be cut into slices that a group takes.
     package mutating func next(
@@ -54,7 +47,7 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
     ) throws(KraftError) -> RestorePiece? {
         if unsent.isEmpty {
             guard let slice = nextEncodedSlice() else { return nil }
-            try FormatVersion.newest.checkSlice(of: slice.count, for: group.name)
+            try Parcel.checkSlice(of: slice.count, for: group.name)
             unsent = slice[...]
         }
         let bytes = Array(unsent.prefix(group.pieceSizeBytes))
@@ -97,28 +90,14 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
     }
 }
 
-extension FormatVersion {
-    /// Throws `tooLarge` unless a cluster of this format takes such a slice of a backup.
-    package func checkSlice(of byteCount: Int, for group: GroupName? = nil) throws(KraftError) {
-        guard byteCount > partLimitBytes else { return }
-        let remedy =
-            byteCount <= FormatVersion.newest.partLimitBytes
-            ? "start all nodes of the cluster with this version"
-            : "implement borders(in:every:), or restore into more groups"
+extension Parcel {
+    /// Throws `tooLarge` unless a group takes such a slice of a backup.
+    static func checkSlice(of byteCount: Int, for group: GroupName? = nil) throws(KraftError) {
+        guard byteCount > sizeLimitBytes else { return }
         throw KraftError(
             .tooLarge,
             "the backup has \(byteCount) bytes that can't be divided, and a group takes "
-                + "\(partLimitBytes) at once: \(remedy)", group: group)
-    }
-}
-
-extension FormatVersion {
-    /// Throws `conflict` if nodes of this format couldn't read a backup's data.
-    package func checkRestore(needing needed: FormatVersion) throws(KraftError) {
-        guard self < needed else { return }
-        throw KraftError(
-            .conflict,
-            "the backup needs format \(needed), but the cluster uses format \(self): "
-                + "start all its nodes with this version")
+                + "\(sizeLimitBytes) at once: implement borders(in:every:), or restore into more "
+                + "groups", group: group)
     }
 }

@@ -230,7 +230,7 @@ extension Engine {
             }
             let next = handOvers.next(
                 giver, stream: groups[slot].raft.term, byteCount: keyRange.parcel.count,
-                limitBytes: format.partLimitBytes, timeout: handOverTimeout, now: now)
+                timeout: handOverTimeout, now: now)
             guard let next else { continue }
             if case .settle(let settlement) = next.step {
                 order(

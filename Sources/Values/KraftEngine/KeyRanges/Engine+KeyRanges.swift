@@ -43,7 +43,7 @@ extension Engine {
     /// - `staleRoute` if the group isn't at `epoch`.
     /// - `badChange` if the group doesn't own the part, or owns nothing else.
     /// - `conflict` if the name is in use, the last split isn't over, or the members are being
-    ///   changed. Before format 5, also if the group has witnesses or learners.
+    ///   changed.
     package mutating func split(
         _ part: KeyPart, off slot: GroupSlot, into name: GroupName, at epoch: Epoch,
         token: RequestToken, deadline: Instant, now: Instant
@@ -53,7 +53,7 @@ extension Engine {
         }
         let incarnation = tombstones.endedIncarnation(of: name) + 1
         let split: RangeOrder = groups[slot].split(
-            part, into: name, incarnation: incarnation, at: epoch, in: format)
+            part, into: name, incarnation: incarnation, at: epoch)
         order(split, slot, .local(token), deadline: deadline)
     }
 
@@ -350,7 +350,7 @@ extension Engine {
             }
             let isKnown = keyRange.isChildSafe
             guard split.nextCheck <= now, isKnown || isSafe(split) else { continue }
-            if !isKnown, format >= .withGroupRules {
+            if !isKnown {
                 groups[parent].markChildSafe()
                 considerCapture(parent)
                 touch(parent)
@@ -432,14 +432,13 @@ extension Engine {
 }
 
 extension Group {
-    /// The order that splits this group. It has the form of format 3 whenever that will do.
+    /// The order that splits this group.
     fileprivate func split(
-        _ part: KeyPart, into name: GroupName, incarnation: UInt64, at epoch: Epoch,
-        in format: FormatVersion
+        _ part: KeyPart, into name: GroupName, incarnation: UInt64, at epoch: Epoch
     ) -> RangeOrder {
         .split(
             part, of: id, to: name, incarnation: incarnation, at: epoch,
-            keepsKinds: format >= .withReplicaRoles && !raft.membership.hasOnlyVoters)
+            keepsKinds: !raft.membership.hasOnlyVoters)
     }
 }
 

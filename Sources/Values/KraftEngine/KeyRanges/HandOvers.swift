@@ -120,9 +120,8 @@ struct HandOvers {
     ///
     /// - Parameter stream: The term in which this node leads the group.
     /// - Parameter byteCount: The size of the part's state.
-    /// - Parameter limitBytes: The largest part that all replicas of the receiver accept.
     mutating func next(
-        _ giver: GroupID, stream: Term, byteCount: Int, limitBytes: Int = Parcel.sizeLimitBytes,
+        _ giver: GroupID, stream: Term, byteCount: Int,
         timeout: Nanoseconds = HandOvers.timeout, now: Instant
     ) -> Order? {
         guard let index = all.firstIndex(where: { $0.giver == giver }) else { return nil }
@@ -130,11 +129,9 @@ struct HandOvers {
             all[index] = HandOver(
                 giver: giver, mayHaveDeadlines: all[index].mayHaveDeadlines, stream: stream,
                 due: now)
-            if byteCount > limitBytes {
-                // No receiver in any format takes more than `Parcel.sizeLimitBytes`, so the giver
-                // takes such a part back without asking. A smaller part must be declined first,
-                // because a leader that knows a later format may have delivered it.
-                all[index].step = byteCount > Parcel.sizeLimitBytes ? .settle(.takeBack) : .decline
+            if byteCount > Parcel.sizeLimitBytes {
+                // No receiver takes such a part, so the giver takes it back without asking.
+                all[index].step = .settle(.takeBack)
                 all[index].refusal = .tooLarge
             }
         }

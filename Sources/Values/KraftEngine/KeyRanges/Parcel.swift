@@ -15,8 +15,7 @@ struct Parcel {
     var content: [UInt8]
 
     /// Receivers refuse larger parcels. Parts should be far smaller, because nobody serves their
-    /// keys in transit, but a single key can't be divided. Senders keep to
-    /// `FormatVersion.partLimitBytes`.
+    /// keys in transit, but a single key can't be divided.
     static let sizeLimitBytes = 2 << 30
 
     static func pack(
@@ -68,9 +67,4 @@ struct Parcel {
         rest.removeFirst(rest.count - parcel.2)
         (time, sessions, content) = (parcel.0, parcel.1, rest)
     }
-}
-
-extension FormatVersion {
-    /// The most bytes that a group takes with one entry, from another group or from a backup.
-    package var partLimitBytes: Int { self >= .withLargeParts ? Parcel.sizeLimitBytes : 256 << 20 }
 }

@@ -15,7 +15,7 @@ enum RangeOrder: Hashable {
     case own(KeyPart, at: Epoch)
     /// Like `own`, and the group's epoch also jumps to a later one.
     case raise(KeyPart, at: Epoch, to: Epoch)
-    /// These keys get a group of their own. Without `keepsKinds`, which needs format 5, a group
+    /// These keys get a group of their own. Without `keepsKinds`, a group
     /// with learners or witnesses refuses the order.
     case split(
         KeyPart, of: GroupID, to: GroupName, incarnation: UInt64, at: Epoch,
@@ -43,8 +43,6 @@ enum RangeOrder: Hashable {
 
     /// A backup is restored into the group.
     case restore(RestoreOrder)
-
-    // These need `FormatVersion.withGroupRules`.
 
     /// Later commands may write only keys that the group owns. Until the group tracks its keys, it
     /// owns the keys given here.

@@ -75,7 +75,6 @@ extension Engine {
 
     /// Sends the peer at `index` this disk's write time, and whether only the reserve is left.
     mutating func tellDisk(to index: Int) {
-        guard formats.inUse >= .withSteadyFaults else { return }
         links.peers[index].toldDisk = disk.report
         var writer: ByteWriter = ByteWriter()
         writer.write(MessageTag.disk.rawValue)

@@ -42,14 +42,7 @@ extension Engine {
         if groups[slot].isClosed { return "a backup is being restored into the group" }
         if keyRange?.child != nil { return "the group's last split isn't over" }
         if keyRange?.descriptor.outgoing != nil { return "the group is giving keys to another one" }
-        guard child != nil else { return nil }
-        if membership.goal != nil || membership.isJoint {
-            return "the group's members are being changed"
-        }
-        guard format < .withReplicaRoles else { return nil }
-        return membership.members.indices.first { membership.kind(of: $0) != .voter }.map {
-            "node \(membership.members[$0].node) is a \(membership.kind(of: $0)) of the group, "
-                + "and before format 5 a split needs all members to be voters"
-        }
+        guard child != nil, membership.goal != nil || membership.isJoint else { return nil }
+        return "the group's members are being changed"
     }
 }
