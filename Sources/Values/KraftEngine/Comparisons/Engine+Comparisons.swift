@@ -145,14 +145,13 @@ extension Engine {
             return compare(slot, configuration.node, index, digest, content)
         }
         guard let peerIndex = links.peers.readyPosition(of: leader) else { return }
-        let sent: Comparison.Content? = format >= .withProgramVersions ? content : nil
-        let tag: MessageTag = sent == nil ? .digest : outline == nil ? .contentDigest : .outline
+        let tag: MessageTag = content == nil ? .digest : outline == nil ? .contentDigest : .outline
         var writer = ByteWriter()
         writer.write(tag.rawValue)
         for number in [id.rawValue, index.rawValue, digest] { writer.write(number) }
-        if let sent {
-            writer.write(sent.hash)
-            writer.write(UInt8(sent.hasRestarted ? 1 : 0))
+        if let content {
+            writer.write(content.hash)
+            writer.write(UInt8(content.hasRestarted ? 1 : 0))
             outline?.encode(into: &writer)
             if hasRestarted { compareAfterNextChange(slot) }
         }

@@ -97,7 +97,7 @@ extension Engine {
     private mutating func requestFingerprints() {
         var workLeft: Int = Engine.fingerprintWorkLimit
         while workLeft > 0,
-            let slot = replays.next(mayWriteBaselines: mayWriteBaselines, now: turnTime)
+            let slot = replays.next(now: turnTime)
         {
             guard replays.isFingerprinted(slot), let request = fingerprintRequest(slot) else {
                 continue
@@ -108,8 +108,6 @@ extension Engine {
         }
         wakeAfterApply(at: replays.deadline)
     }
-
-    var mayWriteBaselines: Bool { format >= .withProgramVersions }
 
     /// Nil if the replica needs no fingerprint, or is scheduled again.
     private mutating func fingerprintRequest(_ slot: GroupSlot) -> FingerprintRequest? {
@@ -135,7 +133,7 @@ extension Engine {
                 return request(at: index, earlier: leaders)
             }
             guard replica.lastChange > replica.baseline?.index ?? .zero else { break }
-            if mayWriteBaselines, !disk.isFull, hasLogRoom, !keepsForChild(slot),
+            if !disk.isFull, hasLogRoom, !keepsForChild(slot),
                 !mustKeepBaseline(of: slot),
                 replays.budget.admit(cost, isUrgent: isTransferringLeaderships, now: turnTime)
             {

@@ -26,7 +26,7 @@ extension Engine {
     }
 
     mutating func tellOutvoted(_ follower: NodeID, _ slot: GroupSlot, isProven: Bool) {
-        guard mayWriteBaselines, let baseline = isProven ? Engine.proof : replays[slot].baseline,
+        guard let baseline = isProven ? Engine.proof : replays[slot].baseline,
             let peerIndex = links.peers.readyPosition(of: follower)
         else { return }
         var writer = ByteWriter()

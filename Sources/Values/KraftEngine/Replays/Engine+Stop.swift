@@ -58,7 +58,7 @@ extension Engine {
         own.removeAll { !replays[$0.slot].isCapturedAtStop(sizeBytes: $0.sizeBytes) }
         own.sort { ($0.sizeBytes, $0.slot.rawValue) < ($1.sizeBytes, $1.slot.rawValue) }
         plannedStop = PlannedStop(begun: now, waiting: own.map { ($0.slot, $0.end) }[...])
-        if mayWriteBaselines { replays.hurry() }
+        replays.hurry()
         wakeAfterApply(at: now)
     }
 
@@ -79,7 +79,7 @@ extension Engine {
                 || turnTime >= stop.begun + PlannedStop.captureTime
             {
                 stop.stage = .noting
-                if mayWriteBaselines { replays.hurry() }
+                replays.hurry()
             }
         }
         if stop.stage == .noting, !replays.isBusy { stop.stage = .flushing }

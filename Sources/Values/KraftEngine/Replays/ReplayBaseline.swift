@@ -2,7 +2,7 @@ import RaftCore
 
 /// What a replica's state machine had made of its log at one index. The next start compares its replay
 /// with this, and so notices a changed program that gets other results from the same commands.
-/// From format 6 on, commit records and checkpoints carry it.
+/// Commit records and checkpoints carry it.
 struct ReplayBaseline: Hashable {
     var index: LogIndex
     var fingerprint: ReplayFingerprint

@@ -144,11 +144,8 @@ struct ReplayTable: ~Copyable {
         changedDeadline = .never
     }
 
-    /// - Parameter mayWriteBaselines: If false, the changed replicas wait for `hurry`.
-    mutating func next(mayWriteBaselines: Bool, now: Instant) -> GroupSlot? {
-        if changedDeadline <= now {
-            if mayWriteBaselines { hurry() } else { changedDeadline = .never }
-        }
+    mutating func next(now: Instant) -> GroupSlot? {
+        if changedDeadline <= now { hurry() }
         return due.next()
     }
 

@@ -21,9 +21,7 @@ extension Engine {
 
     /// Asks a connected peer for a marker at once, because a second process claims to be that peer.
     mutating func askForMarker(_ index: Int) {
-        guard configuration.timing.markerInterval > .zero, hasRoom(index),
-            links.peers[index].report.newestFormat ?? .oldest >= .withCopyFlags
-        else { return }
+        guard configuration.timing.markerInterval > .zero, hasRoom(index) else { return }
         var out = FieldWriter(reserve(1 + 8, to: index), .durable)
         out.put(UInt64(0))
     }
