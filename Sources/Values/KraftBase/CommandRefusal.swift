@@ -3,7 +3,7 @@ import KraftRouting
 /// Why a state machine has refused a command: a text, and the error itself if that can be encoded.
 ///
 /// Its bytes are the text. A value follows as the byte 0xFF, which UTF-8 never has, the name of its
-/// type as a blob, and its encoding. Readers before format 7 take all bytes for text.
+/// type as a blob, and its encoding.
 package struct CommandRefusal: Hashable, Sendable {
     package static let textLimitBytes: Int = 2_048
     package static let valueLimitBytes: Int = 16_384

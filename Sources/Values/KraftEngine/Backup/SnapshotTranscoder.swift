@@ -13,8 +13,6 @@ public struct SnapshotTranscoder {
     private var encoder: SnapshotEncoder
     private var hasBegun = false
     private var hasEnded = false
-    /// The format that the machine's data may need, once it has begun. See `SnapshotCapture.isOfFormat7`.
-    package private(set) var neededFormat: FormatVersion = .oldest
 
     /// - Parameter name: The name of the new snapshot.
     /// - Parameter owner: The group that the new snapshot belongs to.
@@ -62,14 +60,6 @@ public struct SnapshotTranscoder {
     private mutating func begin(_ writer: inout ByteWriter) throws(SnapshotDecoder.Damage) {
         var state = ByteWriter()
         let source: EngineState = try scan.state()
-        if source.rules.judgesFootprints || source.sessions?.needsFormat7 == true {
-            neededFormat = .withFootprints
-        }
-        if source.rules.clockLeadMilliseconds > 0 { neededFormat = .withWallTime }
-        if source.rules.keepsNamedTimes { neededFormat = .withNamedTimes }
-        if source.rules.followsFormat8 || owner.partitionKey.isDeclared {
-            neededFormat = .withPartitionKeys
-        }
         source.owned(by: owner).encode(into: &state)
         encoder.begin(engineState: state.bytes, into: &writer)
         hasBegun = true

@@ -8,7 +8,7 @@ import RaftCore
 /// the leader. Nothing waits for this, and lost messages aren't repeated. A difference is reported
 /// as `Notice.diverged`. `Comparisons` keeps the state.
 ///
-/// Equal values of a program may have other bytes. So from format 7 on, different digests only make the
+/// Equal values of a program may have other bytes. So different digests only make the
 /// leader ask again, for each replica's `StateOutline`.
 extension Engine {
     /// Starts a comparison of the group's replicas at its newest entry, if one is due.
@@ -38,7 +38,7 @@ extension Engine {
         if appliedIndex(of: slot) == index { digestIdle(slot, serial, at: index) }
         // The previous comparison never got enough answers, perhaps because nodes are down. Report
         // any difference that it found.
-        if let last, last.isOpen, !needsOutlines(last), let divergence = last.divergence {
+        if let last, last.isOpen, !last.needsOutlines, let divergence = last.divergence {
             report(divergence, slot)
         }
         let message: ByteWriter = compareMessage(of: slot, at: index)
@@ -49,10 +49,6 @@ extension Engine {
 
     /// Whether a comparison needs the replica's outline besides its digest.
     package func isOutlined(_ slot: GroupSlot) -> Bool { replays[slot].isOutlined }
-
-    private func needsOutlines(_ comparison: Comparison) -> Bool {
-        format >= .withFootprints && comparison.needsOutlines
-    }
 
     /// Asks for the digest of a replica that has applied exactly this entry already.
     private mutating func digestIdle(_ slot: GroupSlot, _ serial: UInt64, at index: LogIndex) {
@@ -174,7 +170,7 @@ extension Engine {
         else {
             return
         }
-        guard !needsOutlines(known) else {
+        guard !known.needsOutlines else {
             replays[slot].isOutlined = true
             requestComparison(of: slot, now: turnTime)
             return beginComparison(of: slot, now: turnTime)

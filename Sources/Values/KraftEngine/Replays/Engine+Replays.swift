@@ -174,10 +174,9 @@ extension Engine {
                 return haltDifferentReplay(slot, at: request.index, now: now)
             }
             continueAfterCheck(slot)
-        } else if var fingerprint, request.index > replays[slot].baseline?.index ?? .zero,
+        } else if let fingerprint, request.index > replays[slot].baseline?.index ?? .zero,
             !mustKeepBaseline(of: slot)
         {
-            if format < .withFootprints { fingerprint.evidence = [] }
             write(ReplayBaseline(index: request.index, fingerprint: fingerprint), of: slot)
         }
     }

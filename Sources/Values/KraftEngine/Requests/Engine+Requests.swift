@@ -42,7 +42,7 @@ extension Engine {
         }
         counters.proposalsRefused += 1
         guard let index = links.peers.readyPosition(of: node, on: connection) else { return }
-        (format >= .withTypedRefusals ? refusal : refusal.withoutValue).bytes.withUnsafeBytes {
+        refusal.bytes.withUnsafeBytes {
             sendRefusal(.malformed, reply: $0, request: request, to: index)
         }
     }

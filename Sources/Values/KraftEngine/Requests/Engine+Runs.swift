@@ -45,8 +45,7 @@ extension Engine {
         let limits: EngineConfiguration.Limits = configuration.limits
         let isPlain: Bool = run.first?.tag == nil
         let headerSize: Int = isPlain ? 0 : SessionEntry.commandHeaderSize
-        guard format >= (isPlain ? .withPlainRuns : .withForwardedRuns),
-            refusal(ofAll: isPlain ? .command : .sessionCommand, slot) == nil,
+        guard refusal(ofAll: isPlain ? .command : .sessionCommand, slot) == nil,
             let leader = groups[slot].leaderForRun(now: now),
             let index = links.peers.readyPosition(of: leader), hasRoom(index),
             (1...ForwardedProposals.runLimit).contains(run.count), requests.hasRoom(for: run.count),
@@ -106,9 +105,7 @@ extension Engine {
         from first: LoggedProposal, at number: Int, of work: ApplyWork,
         _ replies: borrowing ReplyBuffer, now: Instant
     ) -> Bool {
-        guard case .peer(let node, let connection, let request) = first.origin,
-            format >= .withForwardedRuns
-        else { return false }
+        guard case .peer(let node, let connection, let request) = first.origin else { return false }
         let limit: Int = min(replies.count, number + ForwardedProposals.room(from: request))
         let start: Int = replies.reply(number).lowerBound
         var end: Int = number + 1

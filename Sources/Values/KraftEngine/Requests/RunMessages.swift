@@ -85,8 +85,3 @@ extension NodeMessage.RunOutcome {
             replies: try NodeMessage.RunItems(from: &reader, request: request) { _ in true })
     }
 }
-
-extension FormatVersion {
-    /// The first format in which a run is forwarded and answered as a whole.
-    static var withForwardedRuns: FormatVersion { FormatVersion(7) }
-}

@@ -73,7 +73,7 @@ struct SessionTable: Sendable {
         case kept([UInt8])
         /// The machine has refused the command, and its reason isn't kept.
         case refused
-        /// The machine has refused the command with this `CommandRefusal`. Needs format 7.
+        /// The machine has refused the command with this `CommandRefusal`.
         case explained([UInt8])
         /// Dropped to keep the session small.
         case dropped
@@ -102,10 +102,6 @@ struct SessionTable: Sendable {
     /// The number of open sessions, not counting brief sessions.
     var count: Int { ids.count }
     var isEmpty: Bool { ids.isEmpty && brief?.count ?? 0 == 0 }
-
-    var needsFormat7: Bool {
-        (sessions + (brief?.sessions ?? [])).contains { $0.records.contains(where: \.isExplained) }
-    }
 
     /// From now on the present rules apply.
     mutating func upgrade() { if brief == nil { brief = BriefSessions() } }

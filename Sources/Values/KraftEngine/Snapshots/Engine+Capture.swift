@@ -225,7 +225,7 @@ extension Engine {
     /// Proposes to set aside the records that have made a capture fail. The next capture finds them
     /// again if that is lost.
     package mutating func setAside(_ inspection: SnapshotInspection, of id: GroupID, now: Instant) {
-        guard format >= .withFootprints, !inspection.entries.isEmpty, let slot = groups.slot(of: id)
+        guard !inspection.entries.isEmpty, let slot = groups.slot(of: id)
         else { return }
         groups[slot].keepSnapshotWaiters()
         let route: UInt64 = owned(slot)?.epoch.rawValue ?? 0

@@ -23,8 +23,7 @@ extension Engine {
     /// The time to tell a client. Unlike `clusterTime`, it goes back with a majority of the wall
     /// clocks.
     package func wallTime(now: Instant) -> GroupTime {
-        // In earlier formats, groups take a client's time for one of their own clock.
-        (format >= .withWallTime ? clock.wallTime(at: now) : nil) ?? clock.time(at: now)
+        clock.wallTime(at: now) ?? clock.time(at: now)
     }
 
     /// Appends a wall time entry, unless the replicas know the lead well enough. The orders of
@@ -32,7 +31,6 @@ extension Engine {
     /// has ended.
     @inline(__always)
     mutating func appendWallTimeIfDue(_ slot: GroupSlot, now: Instant) {
-        guard format >= .withWallTime else { return }
         let stamp: GroupTime = time(of: slot, now: now)
         let wall: GroupTime? = clock.wallTime(at: now)
         let lead: UInt64 = ClockLead.milliseconds(of: stamp, over: wall ?? stamp)
@@ -87,9 +85,4 @@ extension Group {
         rules.clockLeadMilliseconds = lead
         return true
     }
-}
-
-extension FormatVersion {
-    /// The first format with wall time entries.
-    static var withWallTime: FormatVersion { FormatVersion(7) }
 }
