@@ -109,9 +109,6 @@ struct BackupTests {
             }
             let group = try await nodes[0].createGroup("g", voters: [1]) { Counter() }
             try await eventually("it leads") { try await nodes[0].status(of: "g").leader == 1 }
-            try await eventually("the format has risen") {
-                await nodes[0].status().format == .newest
-            }
             let restored = try await nodes[0].restore("g", from: parts(old))
             #expect(restored.index > LogIndex(1 << 50), "beyond all that the old group gave out")
             #expect(try await group.read(.sum) == 150)

@@ -42,7 +42,6 @@ struct ReplayTests {
     {
         try await TestCluster.with(nodes: 1) { cluster in
             var (kraft, till) = try await restart(1, of: cluster, with: Till<Plain>())
-            try await eventually("the newest format") { await kraft.status().format == .newest }
             _ = (try await till.propose(3), try await till.propose(10))
             // A group with a reader keeps its log at a stop.
             for try await _ in till.changes(prefix: "", after: nil) { break }

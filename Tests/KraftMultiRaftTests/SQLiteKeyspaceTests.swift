@@ -50,13 +50,9 @@ struct SQLiteKeyspaceTests {
     private func open(
         _ kraft: KraftMultiRaft, borders: [String] = ["m"]
     ) async throws -> Keyspace<SQLiteMachine<Sums>> {
-        let sums = try await kraft.keyspace("sums", .range(borders: borders)) {
+        try await kraft.keyspace("sums", .range(borders: borders)) {
             SQLiteMachine(Sums())
         }
-        try await eventually("the node uses the newest format") {
-            await kraft.status().format == .newest
-        }
-        return sums
     }
 
     private func amounts(in sums: Keyspace<SQLiteMachine<Sums>>) async throws -> [Int] {

@@ -35,9 +35,8 @@ extension KraftMultiRaft {
     /// - Parameter folder: A new or empty folder, or that of a failed backup. It gets a file
     ///   `<group>.snap` for each group.
     /// - Parameter timeout: The limit for each step, capped at 30 seconds.
-    /// - Throws: `conflict` if the folder isn't empty, the keyspace is being restored, or the
-    ///   cluster doesn't use format 4 yet; `unavailable` if a group has no leader; `storage` if the
-    ///   files can't be written.
+    /// - Throws: `conflict` if the folder isn't empty, or the keyspace is being restored;
+    ///   `unavailable` if a group has no leader; `storage` if the files can't be written.
     public func backup<Machine: KeyedStateMachine & Sendable>(
         of keyspace: Keyspace<Machine>, to folder: String, timeout: Duration = .seconds(30)
     ) async throws(KraftError) {
@@ -47,7 +46,7 @@ extension KraftMultiRaft {
     package func backup(keyspace: String, to folder: String, timeout: Duration)
         async throws(KraftError)
     {
-        let nodes = try await KeyspaceNodes(self, keyspace, for: "a backup of a keyspace")
+        let nodes = try await KeyspaceNodes(self, keyspace)
         let unfinished: UnfinishedBackup = try await BackupQueue.run {
             Result { () throws(KraftError) in try UnfinishedBackup(folder) }
         }.get()
@@ -74,13 +73,12 @@ extension KraftMultiRaft {
     /// - Parameter timeout: The limit for each step, capped at 30 seconds.
     /// - Throws: `storage` if a file is damaged or missing; `tooLarge` if a group would get more
     ///   than 2 GiB that can't be divided, or a node's memory is too small;
-    ///   `conflict` if a group has data, or the cluster doesn't
-    ///   use format 4 yet; `unavailable` if a group has no leader.
+    ///   `conflict` if a group has data; `unavailable` if a group has no leader.
     @discardableResult
     public func restore<Machine: KeyedStateMachine & Sendable>(
         _ keyspace: Keyspace<Machine>, from folder: String, timeout: Duration = .seconds(30)
     ) async throws(KraftError) -> RestoreReport {
-        let nodes = try await KeyspaceNodes(self, keyspace.name, for: "a restore")
+        let nodes = try await KeyspaceNodes(self, keyspace.name)
         let make = try await machineMaker(nodes.table, Machine.self)
         return try await restore(keyspace: keyspace.name, from: folder, timeout: timeout, make)
     }
@@ -89,7 +87,7 @@ extension KraftMultiRaft {
         keyspace: String, from folder: String, timeout: Duration,
         _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> RestoreReport {
-        let nodes = try await KeyspaceNodes(self, keyspace, for: "a restore")
+        let nodes = try await KeyspaceNodes(self, keyspace)
         let contents = try await BackupQueue.run {
             Result { () throws(KraftError) in
                 let files = BackupFolder(folder)
@@ -108,7 +106,7 @@ extension KraftMultiRaft {
         let restore = ClusterRestore(contents, into: nodes, timeout: timeout)
         let groups: [LedGroup] = try await restore.check(mayCancel: true)
         var sizes: [String: Int] = [:]
-        try await restore.rehearse(for: groups, in: await format) { group, load in
+        try await restore.rehearse(for: groups) { group, load in
             sizes[group.mark.name.string] = load.memoryBytes
         }
         try await checkMemory(for: sizes, of: groups)
@@ -162,13 +160,11 @@ private struct KeyspaceNodes: BackupNodes {
     let kraft: KraftMultiRaft
     let table: KeyspaceTable
 
-    init(_ kraft: KraftMultiRaft, _ name: String, for feature: String) async throws(KraftError) {
+    init(_ kraft: KraftMultiRaft, _ name: String) async throws(KraftError) {
         guard let table = kraft.keyspaces.table(named: name) else {
             throw KraftError(.notFound, "the keyspace \(name) isn't open on this node")
         }
-        try await kraft.started().shared.onDriver(table.firstGroups[0]) {
-            driver throws(KraftError) in try driver.engine.require(.restores, for: feature)
-        }
+        _ = try await kraft.started()
         (self.kraft, self.table) = (kraft, table)
     }
 

@@ -42,11 +42,10 @@ extension NodeDriver {
         let trial = try emptyMachine(name)
         try checkEmpty(name, slot, trial)
         // Keys get their versions from log indexes, and the original group may have issued more
-        // versions after the backup. So continue at an index above any version issued so far. Nodes
-        // of an older format would refuse such a high index.
+        // versions after the backup. So continue at an index above any version issued so far.
         let now = GroupTime(milliseconds: EventLoop.wallClockMilliseconds)
-        let skipped = engine.format >= .withGroupRules ? now.firstUnusedVersion : 0
-        let adoption = try engine.adoption(of: slot, after: max(index, LogIndex(skipped)))
+        let adoption = try engine.adoption(
+            of: slot, after: max(index, LogIndex(now.firstUnusedVersion)))
         restores.append(name)
         return (RestoreWork(adoption, snapshots.folder), trial)
     }
@@ -56,7 +55,6 @@ extension NodeDriver {
         let name = work.adoption.owner.name
         guard isServing else { throw .notRunning(name) }
         guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
-        try engine.format.checkRestore(needing: work.neededFormat)
         try checkEmpty(name, slot, try emptyMachine(name))
         var room = RestoreMemory()
         room.setLimit(

@@ -23,9 +23,6 @@ final class RestoreWork: @unchecked Sendable {
     }
 
     var byteCount: UInt64 { UInt64(written) }
-    var neededFormat: FormatVersion { max(transcoder.neededFormat, machineFormat) }
-    /// What the state needs by its content. A group that was restored through its log has no mark yet.
-    private var machineFormat: FormatVersion = .oldest
     /// The memory that the state takes, after `finish`.
     private(set) var memoryBytes: Int = 0
 
@@ -89,7 +86,6 @@ final class RestoreWork: @unchecked Sendable {
             trial, from: folder.path(of: adoption.name), name: adoption.name,
             stop: SnapshotFileReader.Stop())
         if case .success = restored {
-            machineFormat = trial.audited?.neededFormat.map { FormatVersion($0) } ?? .oldest
             memoryBytes = trial.traits.kind == .onDisk ? 0 : trial.measure()?.memoryBytes ?? 0
         }
         return restored.map { _ in }.mapError { RestoreWork.bad($0.description, adoption) }

@@ -32,11 +32,6 @@ extension NodeDriver {
     /// `abandoned` is called.
     package var acceptsRequests: Bool { isServing }
 
-    /// Why the cluster can't use a feature of this format yet; nil if it can.
-    package func rejection(to feature: String, of format: FormatVersion) -> KraftError? {
-        engine.rejection(to: feature, of: format)
-    }
-
     package func name(of slot: GroupSlot) -> GroupName { engine.name(of: slot) }
 
     /// An estimate of the group's clock now.

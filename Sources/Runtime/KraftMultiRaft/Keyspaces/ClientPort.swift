@@ -129,8 +129,6 @@ final class ServedClient: TCPConnectionDelegate {
     private var frames = ClientFrames(sizeLimitBytes: ServedClient.helloLimitBytes)
     private var output = ByteWriter()
     private var isGreeted = false
-    /// See `ClientHello.marksQueries`.
-    private var marksQueries: Bool = false
     private var identity: AccessIdentity?
     /// The client's token is unknown. Reading pauses until the token has been looked up again.
     private var isPausing = false
@@ -242,7 +240,7 @@ final class ServedClient: TCPConnectionDelegate {
                 : "this node understands version \(ClientHello.currentVersion) of clients"
             return refuse(number, KraftError(.conflict, reason))
         }
-        marksQueries = hello.marksQueries == true
+        if let error = hello.refusal { return refuse(number, error) }
         signIn(number, hello.token, pausedSince: nil)
     }
 
@@ -284,18 +282,12 @@ final class ServedClient: TCPConnectionDelegate {
         }
         request.timeoutMilliseconds = min(
             request.timeoutMilliseconds, ServedClient.timeLimitMilliseconds)
-        if !marksQueries, case .read = request.work { request.isForAllGroups = true }
         let pollStep: Int = request.isPoll ? 1 : 0
         inFlightCount += 1
         pollCount += pollStep
         inFlightBytes += content.count
         port.serve(request, identity) {
-            [self, byteCount = content.count, start = port.driver.loop.now, work = request.work]
-            answer in
-            var answer: NodeAnswer = answer
-            if !marksQueries, case .transact = work {
-                answer.content = answer.content.withoutRefusalValue
-            }
+            [self, byteCount = content.count, start = port.driver.loop.now] answer in
             port.driver.requestMeter("client").count(
                 answer.content.ending, nanoseconds: port.driver.loop.now - start)
             inFlightCount -= 1

@@ -31,7 +31,7 @@ extension NodeDriver {
         let crashRecord: CrashRecord? = traps.recordForInspection(of: capture.name.group)
         let inspection = SnapshotInspection(
             after: box.lastInspection.take(), decodes: crashRecord != nil,
-            allowsFormat7: capture.isOfFormat7)
+            isCompact: capture.isCompact)
         snapshots.capture(capture, state?.inspected(by: inspection), crashRecord: crashRecord) {
             [self] result in
             box.lastInspection = inspection
