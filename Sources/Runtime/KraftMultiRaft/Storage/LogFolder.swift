@@ -80,15 +80,6 @@ package enum LogFolder {
         }
     }
 
-    /// The node and cluster of a log that still has segments of the old format 2; otherwise nil.
-    /// That node's next start converts the log. Throws `storage` if a newer version has written the
-    /// log.
-    package static func earlyOwner(_ path: String) throws(KraftError) -> LogReport.Owner? {
-        let folder = Folder(Folder(path).path(of: FileLogDirectory.folderName))
-        let headers = try FileLogDirectory(logFolder: folder).checkedHeaders()
-        return headers.compactMap(FormatVersion.earlyOwner).first
-    }
-
     /// Verifies the snapshots that the log refers to, and adds any damage to the report.
     private static func check(_ report: inout LogReport, _ folder: SnapshotFolder) {
         let names = (try? folder.names()) ?? []
