@@ -92,12 +92,9 @@ extension Engine {
             badFrame(index, "an impossible generation of a node", now: now)
         case .roster(let entries): onRoster(entries, now: now)
         case .horizon(let horizon, _)
-        where format < .withRetention
-            || isImplausible(horizon.generation, links.roster.horizon.generation):
+        where isImplausible(horizon.generation, links.roster.horizon.generation):
             badFrame(index, "an impossible horizon of the roster", now: now)
         case .horizon(let horizon, let members): onHorizon(horizon, members: members, now: now)
-        case .tombstones where format < .withRetention:
-            badFrame(index, "a review of tombstones in an earlier format", now: now)
         case .tombstones(let review): onReview(index, review, now: now)
         case .folders(let folders): onFolders(folders)
         case .formats(let report): onFormats(index, report, now: now)

@@ -38,9 +38,7 @@ extension Engine {
     }
 
     mutating func tellSQLiteVersion(to index: Int) {
-        guard let version = sqlComparisons.version, formats.newest >= .withSQLComparisons,
-            links.peers[index].reads(.withSQLComparisons)
-        else { return }
+        guard let version = sqlComparisons.version, links.peers[index].isReady else { return }
         var writer = ByteWriter()
         writer.write(MessageTag.sqliteVersion.rawValue)
         writer.write(version.number)
@@ -86,7 +84,7 @@ extension Engine {
 
     /// Stops the replicas that a comparison has proven to differ from the majority.
     mutating func stopMinority(of comparison: Comparison, _ slot: GroupSlot) {
-        guard replays[slot].isSQL, format >= .withSQLComparisons else { return }
+        guard replays[slot].isSQL else { return }
         var own: NodeMessage.Digest?
         for (node, digest) in comparison.minority(voters: groups[slot].votingHolders) {
             if node == configuration.node {

@@ -49,8 +49,3 @@ struct SQLComparisons {
         return !verdict.isFromOtherVersion || leaderVersion != version
     }
 }
-
-extension FormatVersion {
-    /// Nodes tell each other their versions of SQLite, and replace SQL replicas that differ.
-    static var withSQLComparisons: FormatVersion { FormatVersion(8) }
-}

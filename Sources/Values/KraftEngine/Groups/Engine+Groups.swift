@@ -85,11 +85,10 @@ extension Engine {
     /// The next group that is created with this name gets at least this incarnation.
     package mutating func raiseNextIncarnation(of name: GroupName, to least: UInt64) {
         guard least > nextIncarnation(of: name) else { return }
-        let need: Tombstone.Need = format >= .withRetention ? .name(name) : .always
         tombstones.note(
             Tombstone(
                 fact: .ended(name, incarnation: least - 1),
-                need: tombstones[.name(name)]?.need ?? need), now: turnTime)
+                need: tombstones[.name(name)]?.need ?? .name(name)), now: turnTime)
     }
 
     package func nextIncarnation(of name: GroupName) -> UInt64 {
@@ -331,8 +330,7 @@ extension Engine {
         var record = groups[slot].record
         record.isFormerMember = isFormerMember
         let id: GroupID = groups[slot].id
-        let mayExpire: Bool =
-            format >= .withRetention && !configuration.firstGroups.contains(record.name)
+        let mayExpire: Bool = !configuration.firstGroups.contains(record.name)
         for tombstone in record.tombstones(of: id, mayExpire: mayExpire) {
             tombstones.note(tombstone, now: now)
         }

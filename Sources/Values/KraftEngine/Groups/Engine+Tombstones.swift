@@ -16,7 +16,7 @@ extension Engine {
 
     /// Begins a review if one is due, and all members are connected.
     mutating func reviewTombstones(now: Instant) {
-        guard format >= .withRetention, now >= openReview?.deadline ?? now, hasLogRoom,
+        guard now >= openReview?.deadline ?? now, hasLogRoom,
             !links.roster.hasLeft, !links.roster.isShutOut
         else { return }
         let members: [NodeID] = links.members

@@ -20,7 +20,7 @@ struct Tombstone: Hashable {
         case changes(GroupName, [Membership.FinishedChange])
     }
 
-    /// While the tombstone is needed. All but `always` need `FormatVersion.withRetention`.
+    /// While the tombstone is needed.
     enum Need: Hashable {
         /// The log doesn't say what the tombstone is for, or it is for one of `EngineConfiguration.firstGroups`.
         case always

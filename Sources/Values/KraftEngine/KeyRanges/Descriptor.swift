@@ -178,8 +178,6 @@ struct Descriptor: Hashable, Sendable {
     var recentGiverCount: Int { givers.recentCount }
     var giverCount: Int { givers.count }
 
-    func hasRoom(for giver: GroupID) -> Bool { givers.hasRoom(for: giver) }
-
     /// Whether the group has absorbed this part, as far as it remembers.
     func hasTaken(_ id: HandOverID) -> Bool { givers.contains(id) }
 

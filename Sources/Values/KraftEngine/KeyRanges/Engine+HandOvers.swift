@@ -90,7 +90,7 @@ extension Engine {
     /// Has the receiver's leader make room for another giver, ahead of a piece that it logs.
     @inline(never)
     mutating func retireGiversIfDue(_ slot: GroupSlot, before command: UnsafeRawBufferPointer) {
-        guard format >= .withRetention, RangeOrder.isPiece(command),
+        guard RangeOrder.isPiece(command),
             let descriptor = groups[slot].keyRange?.descriptor,
             descriptor.recentGiverCount >= configuration.retention.givers
         else { return }
@@ -189,10 +189,6 @@ extension Engine {
         -> String?
     {
         guard let from = slot(of: giver), let to = slot(of: receiver) else { return nil }
-        guard format >= .withRetention || groups[to].hasRoom(for: id(of: from)) else {
-            return "it has taken keys from \(Givers.limit) groups, which is the limit in format "
-                + "\(format). Upgrade all nodes"
-        }
         // A follower's estimate of the time may be off, and so may the deadlines of a part.
         var stamps: HandOverClocks? = clocks(ofGiver: from, mayHaveDeadlines: false, now: now)
         if leader(of: from).node != configuration.node || leader(of: to).node != configuration.node
@@ -338,10 +334,6 @@ extension Engine {
 }
 
 extension Group {
-    fileprivate func hasRoom(for giver: GroupID) -> Bool {
-        keyRange?.descriptor.hasRoom(for: giver) ?? true
-    }
-
     /// Applies a committed `RangeOrder.retireGivers`.
     mutating func retireGivers(at epoch: Epoch) throws(Descriptor.Rejection) {
         guard var keyRange else { throw .notOwned }

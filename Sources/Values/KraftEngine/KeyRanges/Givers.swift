@@ -10,7 +10,7 @@ import RaftCore
 struct Givers: Hashable, Sendable {
     /// The most givers of one generation.
     static let limit: Int = 4_096
-    /// Set in the count of `recent` if the other fields follow. That needs `FormatVersion.withRetention`.
+    /// Set in the count of `recent` if the other fields follow.
     private static let retiredFlag: UInt32 = 1 << 31
 
     /// Both are strictly ascending by giver.

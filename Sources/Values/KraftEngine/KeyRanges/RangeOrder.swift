@@ -38,7 +38,7 @@ enum RangeOrder: Hashable {
     case decline(HandOverID, at: Epoch)
     /// The giver knows whether the receiver has absorbed the part, and ends the hand-over.
     case settle(HandOverID, Descriptor.Settlement)
-    /// The receiver begins the next generation of its `Givers`. Needs `FormatVersion.withRetention`.
+    /// The receiver begins the next generation of its `Givers`.
     case retireGivers(at: Epoch)
 
     /// A backup is restored into the group.
@@ -60,8 +60,6 @@ enum RangeOrder: Hashable {
     /// Also sets `GroupRules.followsFormat8` and the partition key, which may be undeclared. Needs
     /// `FormatVersion.withPartitionKeys`.
     case auditPartitions(PartitionKey)
-
-    // These need `FormatVersion.withNamedTimes`.
 
     /// Sets `GroupRules.keepsNamedTimes`.
     case keepNamedTimes

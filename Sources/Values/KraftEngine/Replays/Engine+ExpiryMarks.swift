@@ -17,7 +17,7 @@ extension Engine {
     /// Writes the running program's mark, once that program has applied entries and passed its check.
     mutating func recordExpiryMark(of slot: GroupSlot) {
         guard let mark = replays[slot].ownExpiryMark, mark != expiryMark(of: slot),
-            format >= .withExpiryMarks, replays[slot].lastChange > .zero, !isUnchecked(slot),
+            replays[slot].lastChange > .zero, !isUnchecked(slot),
             differingIndex(of: slot) == nil, !mustKeepBaseline(of: slot), !disk.isFull, hasLogRoom
         else { return }
         write(expiryMark: mark, of: slot)

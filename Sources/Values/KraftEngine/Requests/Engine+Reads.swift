@@ -136,14 +136,9 @@ extension Engine {
         let request =
             links.peers[peer].nextReadRequest()
             | (groups[slot].reads.trustLease ? WaitingRead.leaseBit : 0)
-        let namesTerm: Bool = format >= .withFollowerReads
-        let size: Int =
-            NodeMessage.ReadIndexRequest.size
-            + (namesTerm ? NodeMessage.ReadIndexRequest.followerSizeBytes : 0)
-        var out = FieldWriter(
-            reserve(size, to: peer), namesTerm ? .followerRead : .readIndexRequest)
+        var out = FieldWriter(reserve(NodeMessage.ReadIndexRequest.size, to: peer), .followerRead)
         out.put(request)
-        groups[slot].putReader(into: &out, namesTerm: namesTerm)
+        groups[slot].putReader(into: &out)
         groups[slot].reads.ask(.asked(leader, request: request, since: now))
     }
 
@@ -308,9 +303,8 @@ extension Group {
     fileprivate var grantsReads: Bool { isRunning && raft.isLeader && !isDivided }
 
     /// Writes who asks for a read index.
-    fileprivate func putReader(into out: inout FieldWriter, namesTerm: Bool) {
+    fileprivate func putReader(into out: inout FieldWriter) {
         out.put(id.rawValue)
-        guard namesTerm else { return }
         out.put(raft.replica.id)
         out.put(raft.term.rawValue)
     }

@@ -5,7 +5,6 @@ extension Engine {
     /// Raises the horizon if too many nodes have left, and drops the nodes behind it. The peers' indexes
     /// change, so no caller may hold one.
     mutating func forgetFormerNodes() {
-        guard format >= .withRetention else { return }
         let before: Roster.Horizon = links.roster.horizon
         links.forgetFormerNodes(keeping: configuration.retention.formerNodes, founding)
         if links.roster.horizon != before { horizonChanged() }

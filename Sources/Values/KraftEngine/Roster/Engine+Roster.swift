@@ -90,7 +90,6 @@ extension Engine {
         // A damaged log may lack members, which this node would then report as gone.
         if isForgetful { horizon.generation = 0 }
         links.roster.learn(horizon)
-        links.roster.ordersDepartures = format >= .withRetention
         links.dropForgottenNodes(founding)
         for index in links.peers.indices {
             links.peers[index].noticeDeadline = now + Links.callPause
@@ -117,7 +116,7 @@ extension Engine {
         // as damaged before the entry is logged, so that no crash can leave them unmarked.
         // A node that is let back in may have replicas of groups that the others have forgotten.
         let isBack: Bool =
-            format >= .withRetention && generation > 0 && !links.roster.hasLeft
+            generation > 0 && !links.roster.hasLeft
             && links.roster.generation(of: configuration.node) > generation
         if links.roster.isSuccessor, !wasSuccessor || isBack { doubtReplicas(now: now) }
         updateNodeDeadline()

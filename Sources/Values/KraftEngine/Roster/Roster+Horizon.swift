@@ -3,7 +3,7 @@ import RaftCore
 extension Roster {
     /// What a cluster has forgotten of its past. It spreads by gossip, and never falls.
     ///
-    /// From `FormatVersion.withRetention` on, each entry gets a generation above those of all known
+    /// Each entry gets a generation above those of all known
     /// departures. So one number stands for all departures that are forgotten: a roster has every
     /// member up to that generation, and any other node of such a generation has left.
     struct Horizon: Hashable {

@@ -103,8 +103,6 @@ struct Roster {
     private var own: RosterEntry
     private(set) var succession = Succession()
     private(set) var horizon = Horizon()
-    /// Whether the cluster uses `FormatVersion.withRetention`.
-    var ordersDepartures: Bool = false
 
     /// - `members`: the other nodes, as configured.
     init(node: NodeID, address: String, store: UInt64, members: [EngineConfiguration.Peer]) {
@@ -191,7 +189,7 @@ struct Roster {
         let known = index.map { members[$0].entry } ?? own
         var update = known.merged(with: entry)
         if let index, known.hasLeft, !update.hasLeft, !entry.folder.isNamed {
-            // It was admitted by a node of an earlier version.
+            // An old entry has admitted it, and names no folder.
             update.folder = members[index].lastFolder.awaitingNext
         } else if let index, !known.folder.isNamed, update.folder.isNamed {
             // Groups here may still count on the folder that only this node remembers.
@@ -264,7 +262,6 @@ struct Roster {
     }
 
     private func nextGeneration(of node: NodeID) -> UInt64 {
-        guard ordersDepartures else { return generation(of: node) + 1 }
         let departures: UInt64 = members.filter(\.hasLeft).map(\.generation).max() ?? 0
         return min(
             max(generation(of: node), departures, horizon.generation) + 1,
@@ -341,7 +338,7 @@ struct Roster {
     /// roster needs no such entry.
     func arrival(of store: UInt64, at index: Int) -> RosterEntry? {
         let member = members[index]
-        // Earlier versions didn't name the folder. A node that has met it names it for the others.
+        // Old entries don't name the folder. A node that has met it names it for the others.
         let isUnnamed =
             member.generation > 1 && !member.folder.isNamed && member.identity.store == store
         guard member.folder.isAwaited || isUnnamed, !member.hasLeft, store != 0 else {

@@ -36,7 +36,7 @@ struct RosterEntry: Hashable, BinaryCodable {
             let isNewer = generation == other.generation ? hasLeft : generation > other.generation
             var newer = isNewer ? self : other
             let older = isNewer ? other : self
-            // Nodes of earlier versions leave the folder out.
+            // Old entries leave the folder out.
             newer.folder =
                 newer.folder.isNamed ? newer.folder.following(older.folder) : older.folder
             return newer

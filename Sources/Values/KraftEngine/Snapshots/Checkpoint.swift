@@ -23,7 +23,7 @@ struct Checkpoint: Hashable {
     var isReset: Bool
     /// Replaces the baselines of all earlier records, even if it is nil.
     var baseline: ReplayBaseline?
-    /// See `Engine+ExpiryMarks`. Needs format 8.
+    /// See `Engine+ExpiryMarks`.
     var expiryMark: Int64?
 }
 

@@ -47,7 +47,7 @@ extension Engine {
         let wasWaiting = clock.isWaiting
         // No other clock confirms a single node's jump, so it must not make anything expire early.
         let stepsAlone: Bool =
-            format >= .withNamedTimes && nodes == 1 && clock.isBehindOwnWallClock
+            nodes == 1 && clock.isBehindOwnWallClock
             && !groups.slots.contains { hasDeadline($0) && !checks.isPostponable($0) }
         let isForward = clock.correct(by: others, nodes: nodes, stepsAlone: stepsAlone, now: now)
         let isSet = clock.settle(at: settledTime, now: now)
@@ -154,7 +154,7 @@ extension Engine {
 
     /// Appends an advance and returns its index. Nil if this node can't append at the moment.
     private mutating func appendAdvance(_ slot: GroupSlot, now: Instant) -> LogIndex? {
-        if format >= .withNamedTimes, canAppendAdvance { appendWallTimeIfDue(slot, now: now) }
+        if canAppendAdvance { appendWallTimeIfDue(slot, now: now) }
         guard canAppendAdvance, let index = groups[slot].raft.propose(count: 1) else {
             groups[slot].postponeAdvance(until: now + Engine.advancePause)
             return nil

@@ -18,7 +18,7 @@ extension Engine {
     mutating func noteNamedTimes(
         in proposal: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: GroupSlot
     ) {
-        guard !groups[slot].keepsNamedTimes, format >= .withNamedTimes else { return }
+        guard !groups[slot].keepsNamedTimes else { return }
         let isNeeded: Bool =
             switch kind {
             case .keyRange: movesClockAhead(proposal, slot)
@@ -42,7 +42,6 @@ extension Engine {
     mutating func appendClockOrdersIfDue(
         _ slot: GroupSlot, stamp: GroupTime, lead: UInt64, now: Instant
     ) -> Bool {
-        guard format >= .withNamedTimes else { return false }
         if groups[slot].needsNamedTimes(lead: lead) { _ = append(.keepNamedTimes, slot) }
         guard let jump = unappliedJump(of: slot, now: now), jump.end != groups[slot].advance.jumpEnd
         else { return false }
@@ -53,7 +52,6 @@ extension Engine {
     /// may then be due sooner, and a duration later.
     @inline(__always)
     func isDeadlineOutdated(_ slot: GroupSlot, now: Instant) -> Bool {
-        guard format >= .withNamedTimes else { return false }
         if unappliedJump(of: slot, now: now) != nil { return true }
         let logged: UInt64 = groups[slot].leadOfNamedTimes
         guard logged > 0, let wall = clock.wallTime(at: now) else { return false }
