@@ -2,8 +2,7 @@ import KraftRouting
 import RaftCore
 
 /// Replicated settings of a group: the offset of its keys' versions, and the keys that its
-/// commands may write. Log entries change them, so all replicas apply later commands alike. Needs
-/// `FormatVersion.withGroupRules`.
+/// commands may write. Log entries change them, so all replicas apply later commands alike.
 struct GroupRules: Hashable, Sendable {
     /// A version is a log index plus an offset. The offset is the greater of this value and
     /// `Descriptor.versionBase`. Never decreases.
@@ -12,29 +11,25 @@ struct GroupRules: Hashable, Sendable {
     /// group owns. Until the group has a `Descriptor` of its key ranges, this value says which keys
     /// it owns.
     var confinement: KeyPart?
-    /// Whether commands are subject to a `KeyAudit`, and the state records the type of its records.
-    /// Needs `FormatVersion.withProgramVersions`.
-    var isAudited: Bool = false
-    /// Whether the audit follows the `KeyRule`. Needs `FormatVersion.withFootprints`.
-    var judgesFootprints: Bool = false
-    /// Whether the audit gives the verdicts of format 8. Needs `FormatVersion.withPartitionKeys`.
-    var followsFormat8: Bool = false
-    /// What the keyspace was created with. Undeclared unless `followsFormat8`.
+    /// By which rules a `KeyAudit` judges commands. Never falls. Unless it is off, the state records
+    /// the type of its records.
+    var auditLevel: AuditLevel = .off
+    /// What the keyspace was created with. Undeclared below `AuditLevel.partitions`.
     var partitionKey: PartitionKey = .undeclared
-    /// How far the group's clock is ahead of the wall clocks. Needs `FormatVersion.withWallTime`.
+    /// How far the group's clock is ahead of the wall clocks.
     var clockLeadMilliseconds: UInt64 = 0
-    /// The value of `ApplyContext.keepsNamedTimes`. Needs `FormatVersion.withNamedTimes`.
+    /// The value of `ApplyContext.keepsNamedTimes`.
     var keepsNamedTimes: Bool = false
 
-    /// The rules of another group that adopts this group's snapshot. The audit of format 7 goes with
-    /// the data, because it marks a snapshot that earlier formats may be unable to read.
+    /// The rules of another group that adopts this group's snapshot. An audit of footprints goes with
+    /// the data, because the state machine's part of the snapshot may depend on it.
     ///
     /// - Parameter partitionKey: That of the other group's machine. The data needs no conversion for it.
     func ofAdopter(declaring partitionKey: PartitionKey) -> GroupRules {
-        let judges: Bool = judgesFootprints || partitionKey.isDeclared
+        let inherited: AuditLevel = auditLevel >= .footprints ? auditLevel : .off
         return GroupRules(
-            isAudited: judges, judgesFootprints: judges,
-            followsFormat8: followsFormat8 || partitionKey.isDeclared, partitionKey: partitionKey,
+            auditLevel: partitionKey.isDeclared ? .partitions : inherited,
+            partitionKey: partitionKey,
             clockLeadMilliseconds: clockLeadMilliseconds, keepsNamedTimes: keepsNamedTimes)
     }
 
@@ -55,27 +50,42 @@ extension GroupTime {
 extension GroupRules: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(versionBase)
-        let audit: UInt8 = (isAudited ? 2 : 0) | (judgesFootprints ? 4 : 0)
         let lead: UInt8 = clockLeadMilliseconds > 0 ? 8 : 0
-        let format8: UInt8 = (followsFormat8 ? 16 : 0) | (keepsNamedTimes ? 32 : 0)
-        writer.write(audit | (confinement == nil ? 0 : 1) | lead | format8)
+        let times: UInt8 = keepsNamedTimes ? 32 : 0
+        writer.write(auditLevel.flags | (confinement == nil ? 0 : 1) | lead | times)
         confinement?.encode(into: &writer)
-        if followsFormat8 { partitionKey.encode(into: &writer) }
+        if auditLevel == .partitions { partitionKey.encode(into: &writer) }
         if lead != 0 { writer.write(clockLeadMilliseconds) }
     }
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         versionBase = try reader.readNumber()
         let flags: UInt8 = try reader.read()
-        guard flags < 64 else { throw ByteReader.Malformed() }
-        isAudited = flags & 2 != 0
-        judgesFootprints = flags & 4 != 0
+        guard flags < 64, let level = AuditLevel(flags: flags) else { throw ByteReader.Malformed() }
+        auditLevel = level
         if flags & 1 != 0 { confinement = try KeyPart(from: &reader) }
-        followsFormat8 = flags & 16 != 0
         keepsNamedTimes = flags & 32 != 0
-        if followsFormat8 { partitionKey = try PartitionKey(from: &reader) }
+        if auditLevel == .partitions { partitionKey = try PartitionKey(from: &reader) }
         guard flags & 8 != 0 else { return }
         clockLeadMilliseconds = try reader.readNumber()
         guard clockLeadMilliseconds > 0 else { throw ByteReader.Malformed() }
+    }
+}
+
+extension AuditLevel {
+    /// The level's bits in the encoding of `GroupRules`. Each level adds one.
+    fileprivate var flags: UInt8 {
+        switch self {
+        case .off: 0
+        case .writes: 2
+        case .footprints: 2 | 4
+        case .partitions: 2 | 4 | 16
+        }
+    }
+
+    fileprivate init?(flags: UInt8) {
+        let own: UInt8 = flags & AuditLevel.partitions.flags
+        self.init(rawValue: UInt8(own.nonzeroBitCount))
+        guard self.flags == own else { return nil }
     }
 }

@@ -32,7 +32,8 @@ extension Engine {
     /// Returns whether it has halted.
     mutating func haltsForKeyFunction(_ slot: GroupSlot, at index: LogIndex, now: Instant) -> Bool {
         let rules: GroupRules = groups[slot].rules
-        if rules.isAudited, let declared = checks.partitionKey(slot), declared != rules.partitionKey
+        if rules.auditLevel != .off, let declared = checks.partitionKey(slot),
+            declared != rules.partitionKey
         {
             var reason = Halt(cause: .undecodable, index: index, command: checks.name(slot))
             reason.missingPartitionKey = "\(rules.partitionKey)"

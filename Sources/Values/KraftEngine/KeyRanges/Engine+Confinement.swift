@@ -16,13 +16,10 @@ extension Engine {
     mutating func confineIfDue(_ slot: GroupSlot) -> Bool {
         if groups[slot].isFullyRestricted { return true }
         let partitionKey: PartitionKey = checks.partitionKey(slot) ?? .undeclared
-        guard format >= .withPartitionKeys || !partitionKey.isDeclared else { return false }
-        let (now, format, isAudited): (Instant, FormatVersion, Bool) = (
-            turnTime, format, checks.isAudited(slot)
-        )
+        let (now, isAudited): (Instant, Bool) = (turnTime, checks.isAudited(slot))
         let deadline: Instant = now + .seconds(1)
         let orders: [RangeOrder] = groups[slot].takeDueRestrictions(
-            in: format, hasAudit: isAudited, under: partitionKey, now: now, until: deadline)
+            hasAudit: isAudited, under: partitionKey, now: now, until: deadline)
         let stagedCount: Int = stage.proposals.count
         for due in orders { order(due, slot, .engine, deadline: deadline) }
         guard partitionKey.isDeclared, stage.proposals.count < stagedCount + orders.count else {
@@ -40,7 +37,7 @@ extension Engine {
     mutating func confineIfStored(_ slot: GroupSlot, before order: UnsafeRawBufferPointer? = nil) {
         guard !groups[slot].isFullyRestricted else { return }
         let isDeclared: Bool = checks.partitionKey(slot)?.isDeclared == true
-        if groups[slot].needsAudit(before: order, in: format, isDeclared: isDeclared) {
+        if groups[slot].needsAudit(before: order, isDeclared: isDeclared) {
             confineIfDue(slot)
         }
     }
@@ -65,10 +62,9 @@ extension Engine {
         return audited
     }
 
-    /// The keys by which keyed queries are judged. Nil before format 7, whose nodes don't say which
-    /// queries go to all groups.
+    /// The keys by which keyed queries are judged. Nil if the state machine has no audit.
     package func queriedKeys(of slot: GroupSlot) -> KeyPart? {
-        guard format >= .withFootprints, checks.isAudited(slot) else { return nil }
+        guard checks.isAudited(slot) else { return nil }
         if let part = owned(slot)?.part { return part }
         // A partition counts also while the group doesn't track its keys.
         return checks.partitionKey(slot)?.isDeclared == true ? KeyPart(allOf: .key) : nil
@@ -85,15 +81,14 @@ extension ApplyWork {
 }
 
 extension Group {
-    private var isAudited: Bool { cold.state?.pointee.rules.isAudited ?? false }
     @inline(__always)
-    fileprivate var isFullyRestricted: Bool { machine != .onDisk && followsFormat8 }
+    fileprivate var isFullyRestricted: Bool { machine != .onDisk && auditLevel == .current }
     @inline(__always)
-    private var followsFormat8: Bool { cold.state?.pointee.rules.followsFormat8 ?? false }
-    private var judgesFootprints: Bool { cold.state?.pointee.rules.judgesFootprints ?? false }
+    var auditLevel: AuditLevel { cold.state?.pointee.rules.auditLevel ?? .off }
 
     fileprivate var auditedKeys: KeyOwnership? {
-        isAudited ? ownership(of: knownKeys ?? KeyPart(allOf: .key), isEnforced: true) : nil
+        auditLevel != .off
+            ? ownership(of: knownKeys ?? KeyPart(allOf: .key), isEnforced: true) : nil
     }
 
     fileprivate var ownership: KeyOwnership? {
@@ -103,8 +98,7 @@ extension Group {
 
     private func ownership(of part: KeyPart, isEnforced: Bool) -> KeyOwnership {
         KeyOwnership(
-            part: part, isEnforced: isEnforced, isAudited: isAudited,
-            judgesFootprints: judgesFootprints, followsFormat8: followsFormat8,
+            part: part, isEnforced: isEnforced, auditLevel: auditLevel,
             partitionKey: rules.partitionKey)
     }
 
@@ -120,13 +114,13 @@ extension Group {
 
     /// What the state machine does when the clock jumps. It may postpone only its own keys.
     func postponement(by span: Duration) -> PartExchange {
-        .postpone(by: span, ownKeys: judgesFootprints ? knownKeys : nil)
+        .postpone(by: span, ownKeys: auditLevel >= .footprints ? knownKeys : nil)
     }
 
     /// What the state machine does with keys that arrive. Each side may postpone only its own keys.
     func exchange(_ parcel: Parcel, of part: KeyPart, by clocks: HandOverClocks) -> PartExchange {
         let exchange: PartExchange = clocks.exchange(parcel.content)
-        guard judgesFootprints, let owned = knownKeys, owned.placement == part.placement,
+        guard auditLevel >= .footprints, let owned = knownKeys, owned.placement == part.placement,
             case .unpack(let bytes, let ownLag, let partLag, _, _) = exchange,
             ownLag + partLag > .zero
         else { return exchange }
@@ -135,54 +129,42 @@ extension Group {
             partKeys: part)
     }
 
-    /// A snapshot of an earlier format must record the type of its records. Rows on disk must be
-    /// divided by the rules of the present format. Deadlines run without any command, also those that
+    /// A snapshot without an audit must record the type of its records. Rows on disk must be
+    /// divided by the present rules. Deadlines run without any command, also those that
     /// arrive with keys. A partition key must be in the log before an order could divide a partition.
-    fileprivate func needsAudit(
-        before order: UnsafeRawBufferPointer?, in format: FormatVersion, isDeclared: Bool
-    )
-        -> Bool
-    {
-        guard !isAudited || lacksAudit(of: format) else { return false }
+    fileprivate func needsAudit(before order: UnsafeRawBufferPointer?, isDeclared: Bool) -> Bool {
+        guard auditLevel < .current else { return false }
         guard let order else {
             guard machine != .onDisk, raft.isLeader, hasMachineState else { return false }
             // Each turn would park one more order with the partition key.
             if isDeclared, proposals.hasParked { return false }
-            return !isAudited && snapshot != nil || format >= .withFootprints && deadline != .never
+            return auditLevel == .off && snapshot != nil || deadline != .never
         }
         let decoded: RangeOrder? = RangeOrder.decode(order)
         if isDeclared, decoded?.movesKeys == true { return true }
         return switch decoded {
-        // Only a split of format 8 frees its halves of their links.
-        case .split: machine == .onDisk || judgesFootprints
+        // Only a split under the present audit frees its halves of their links.
+        case .split: machine == .onDisk || auditLevel == .footprints
         case .give, .reassign: machine == .onDisk
-        case .absorb: format >= .withFootprints
+        case .absorb: true
         default: false
         }
-    }
-
-    private func lacksAudit(of format: FormatVersion) -> Bool {
-        guard !judgesFootprints else { return !followsFormat8 && format >= .withPartitionKeys }
-        return format >= (isAudited ? .withFootprints : .withProgramVersions)
     }
 
     /// The orders that a leader must propose now. In the same term, they are due again at `end`.
     ///
     /// - Parameter hasAudit: Whether the group's type of state machine has a `KeyAudit`.
     fileprivate mutating func takeDueRestrictions(
-        in format: FormatVersion, hasAudit: Bool, under partitionKey: PartitionKey, now: Instant,
+        hasAudit: Bool, under partitionKey: PartitionKey, now: Instant,
         until end: Instant
     ) -> [RangeOrder] {
         var orders: [RangeOrder] = []
-        if machine == .onDisk, rules.confinement == nil, format >= .withGroupRules,
+        if machine == .onDisk, rules.confinement == nil,
             let part = keyRange?.descriptor.owned ?? worker.firstPart
         {
             orders.append(.confine(part))
         }
-        if hasAudit, lacksAudit(of: format) {
-            let earlier: RangeOrder = format >= .withFootprints ? .auditFootprints : .audit
-            orders.append(format >= .withPartitionKeys ? .auditPartitions(partitionKey) : earlier)
-        }
+        if hasAudit, auditLevel < .current { orders.append(.auditPartitions(partitionKey)) }
         guard !orders.isEmpty, now >= worker.nextConfinement || raft.term != worker.confinementTerm
         else { return [] }
         postponeConfinement(until: end)
@@ -195,14 +177,15 @@ extension Group {
             rules.confinement = part
             return
         }
+        guard case .auditPartitions(let partitionKey) = order else { return applyOldAudit(order) }
+        // A group that has audited commands keeps the declaration by which it has judged them.
+        if auditLevel == .off { rules.partitionKey = partitionKey }
+        raiseAudit(to: .partitions)
+    }
+
+    mutating func raiseAudit(to level: AuditLevel) {
         // The present snapshot doesn't name the type of its records.
-        if !isAudited, machine != .onDisk, snapshot != nil { requestSnapshotToFreeLog() }
-        if case .auditPartitions(let partitionKey) = order {
-            // A group that has audited commands keeps the declaration by which it has judged them.
-            if !isAudited { rules.partitionKey = partitionKey }
-            rules.followsFormat8 = true
-        }
-        rules.isAudited = true
-        if order != .audit { rules.judgesFootprints = true }
+        if auditLevel == .off, machine != .onDisk, snapshot != nil { requestSnapshotToFreeLog() }
+        rules.auditLevel = max(auditLevel, level)
     }
 }

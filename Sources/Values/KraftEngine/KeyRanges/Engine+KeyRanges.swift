@@ -174,7 +174,7 @@ extension Engine {
         guard keyRange.child == nil, let members = membership.forChild(keepsKinds: keepsKinds)
         else { throw .busy }
         let rules: GroupRules = groups[slot].rules
-        let owned: KeyPart? = rules.followsFormat8 ? keyRange.descriptor.owned : nil
+        let owned: KeyPart? = rules.auditLevel >= .partitions ? keyRange.descriptor.owned : nil
         let descriptor = try keyRange.descriptor.split(off: part, at: epoch)
         let record = GroupRecord(
             name: new.name, incarnation: new.incarnation, replica: .initial, base: members,

@@ -53,12 +53,10 @@ enum RangeOrder: Hashable {
     /// The group owns these keys from a later epoch on, and forgets any others. See `Reassignment`.
     case reassign(KeyPart, at: Epoch, to: Epoch)
 
-    /// Sets `GroupRules.isAudited`. Needs `FormatVersion.withProgramVersions`.
+    /// Only old entries have these two. See `Group.applyOldAudit`.
     case audit
-    /// Also sets `GroupRules.judgesFootprints`. Needs `FormatVersion.withFootprints`.
     case auditFootprints
-    /// Also sets `GroupRules.followsFormat8` and the partition key, which may be undeclared. Needs
-    /// `FormatVersion.withPartitionKeys`.
+    /// Sets `AuditLevel.partitions` and the partition key, which may be undeclared.
     case auditPartitions(PartitionKey)
 
     /// Sets `GroupRules.keepsNamedTimes`.

@@ -208,7 +208,7 @@ extension Engine {
     }
 
     /// What a session remembers of a refusal is part of the format.
-    private func keepsReasons(_ slot: GroupSlot) -> Bool { groups[slot].rules.judgesFootprints }
+    private func keepsReasons(_ slot: GroupSlot) -> Bool { groups[slot].auditLevel >= .footprints }
 
     private mutating func end(
         _ slot: GroupSlot, _ index: LogIndex, _ ending: GroupSessions.Ending

@@ -152,7 +152,8 @@ extension Engine {
         effects.snapshotCaptures.append(
             SnapshotCapture(
                 slot: slot, name: name, engineState: writer.bytes,
-                checkpoint: diskCheckpoint(of: slot), isOfFormat7: state.rules.judgesFootprints))
+                checkpoint: diskCheckpoint(of: slot),
+                isCompact: state.rules.auditLevel >= .footprints))
     }
 
     /// The engine's own part of a snapshot. Call this only while the machine applies nothing.

@@ -17,8 +17,8 @@ public struct SnapshotCapture: Sendable {
     /// For a machine that keeps its state on disk: persist that state with this checkpoint first.
     /// If `name.isStub`, the file gets none of the machine's data.
     package var checkpoint: DiskCheckpoint?
-    /// Whether `engineState` needs format 7, so that the machine's pieces may need it too.
-    package var isOfFormat7: Bool = false
+    /// Whether the machine may write its pieces compactly, which needs `AuditLevel.footprints`.
+    package var isCompact: Bool = false
 }
 
 /// Read part of a snapshot file. Answered by `snapshotRead` or `snapshotReadFailed`.
