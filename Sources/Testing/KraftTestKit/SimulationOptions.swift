@@ -30,11 +30,13 @@ public struct SimulationOptions: Sendable {
     /// How many nodes are the groups' first voters, counted from node 1; nil means all. The others
     /// wait until a group adds them.
     public var firstVoters: Int?
-    /// The nodes begin with a version of Kraft that reads only the oldest format, and are upgraded
-    /// when they restart.
+    /// The newest format that the nodes read. A new cluster begins in it.
+    package var newestFormat: FormatVersion = .newest
+    /// The nodes begin with a version of Kraft that reads only the oldest format. When they restart,
+    /// they are upgraded to one that reads `FormatVersion.rehearsal`, whatever `newestFormat` says.
     package var beginsWithOldestFormat = false
-    /// The newest format that each node reads until it restarts.
-    package var firstFormat: FormatVersion = .newest
+    /// The newest format that any node will read, and that the cluster uses in the end.
+    package var finalFormat: FormatVersion { beginsWithOldestFormat ? .rehearsal : newestFormat }
     /// How many nodes found the cluster, counted from node 1; nil means all. The others are spare.
     package var founderCount: Int?
     /// The nodes that a starting node asks for the others. If nil, only joining nodes ask, and they ask all.

@@ -66,8 +66,8 @@ struct JSONHistoryTests {
         #expect(try parse(expected).entries == history.entries)
     }
 
-    @Test("files of earlier releases call the version that a conflict met otherwise")
-    func earlierConflict() throws {
+    @Test("may name the version that a conflict met in the field version")
+    func conflictWithVersion() throws {
         let history = try parse([
             #"{"process":0,"type":"invoke","f":"put","key":"k","value":"b","if_version":6,"time":3}"#,
             #"{"process":0,"type":"fail","f":"put","key":"k","error":"conflict","version":7,"time":4}"#,

@@ -19,8 +19,6 @@ struct DiskSplitScenarios {
         }
         stage.lead(1)
         finish(stage.simulation.own(KeyPart(allOf: .key), by: "g", on: 1), stage)
-        stage.expectSoon(
-            stage.nodes.allSatisfy { stage.simulation.format(on: $0) == FormatVersion.newest })
         return stage
     }
 

@@ -150,11 +150,7 @@ extension SimulatedCluster {
             do throws(KraftError) {
                 return try await node(anyNode).cluster.propose(command, .seconds(1))
             } catch {
-                // The cluster may not have raised its format yet.
-                let isRefused: Bool = [.badRequest, .notFound, .conflict].contains(error.code)
-                if isRefused, allProcesses.allSatisfy({ $0.loop.format >= command.format }) {
-                    throw error
-                }
+                if [.badRequest, .notFound, .conflict].contains(error.code) { throw error }
             }
             await sleep(for: .milliseconds(20))
         }

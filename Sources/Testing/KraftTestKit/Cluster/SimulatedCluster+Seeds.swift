@@ -104,7 +104,7 @@ extension SimulatedCluster {
         _ configure: (inout SimulationOptions) -> Void, log: ((String) -> Void)?
     ) -> Violation? {
         var plan = plan
-        // Automatic placement of keyspaces needs format version 4 or later.
+        // A user's test is about its own program, so Kraft isn't upgraded meanwhile.
         plan.options.beginsWithOldestFormat = false
         plan.options.fit(nodeCount: plan.nodes)
         configure(&plan.options)

@@ -115,7 +115,7 @@ extension SimulatedCluster {
         for (one, other) in zip(replicas, replicas.dropFirst()) {
             let (a, b): (Replica<AnyMachine>, Replica<AnyMachine>) = (one.replica, other.replica)
             guard a.track == b.track, a.appliedIndex == b.appliedIndex else { return false }
-            // A digest also covers what transactions have stored in an earlier version's encoding.
+            // A digest also covers what transactions have stored in an earlier program's encoding.
             guard a.machine.digest() != b.machine.digest() else { continue }
             let outlines: [StateOutline] = [a, b].map {
                 simulation.outline(of: $0.machine, at: a.appliedIndex)

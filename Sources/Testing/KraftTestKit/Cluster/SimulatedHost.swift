@@ -53,8 +53,6 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
         (self.simulation, self.box, self.tasks) = (simulation, box, tasks)
         self.node.host = self
         for slot in box.engine.slots { markUnswept(slot) }
-        // Nodes of format 3 are asked about the store only when they have named an HTTP port.
-        try? box.engine.setInfo("http=simulated")
     }
 
     // MARK: For the simulation

@@ -140,7 +140,7 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
         return readiness.reason(node, at: loop.now, needsAllGroups: needsAllGroups)
     }
 
-    /// Deletes the keyspaces' descriptions, which the folders of release 0.5.0 and before lack.
+    /// Deletes the keyspaces' descriptions, which old folders lack.
     package func removeDescriptions() { loop.node.descriptions = [:] }
 
     // MARK: The host

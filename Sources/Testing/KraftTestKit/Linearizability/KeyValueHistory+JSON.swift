@@ -239,13 +239,13 @@ extension JSONLine {
         return number
     }
 
-    /// The version that a conflict found. Files of earlier releases call it `version`.
+    /// The version that a conflict found. A line may call it `met` or `version`.
     fileprivate func met() throws(Malformed) -> UInt64? {
         guard let met = try number("met") else { return try number("version") }
         return met
     }
 
-    /// Nil in files of earlier releases, which don't have this field.
+    /// Nil if the line doesn't have this field.
     fileprivate func consistency() throws(Malformed) -> ReadPromise? {
         guard let value = self["consistency"] else { return nil }
         guard case .string(let name) = value, let consistency = ReadPromise(rawValue: name) else {

@@ -111,7 +111,7 @@ extension Simulation {
         copy.losePower(.lost)
         copy.sizeBytes = .max
         var configuration = configuration(of: node)
-        configuration.newestFormat = .newest
+        configuration.newestFormat = options.finalFormat
         return try? EngineBox(
             Engine(configuration, directory: &copy, boot: .max, seed: 1, now: .zero))
     }

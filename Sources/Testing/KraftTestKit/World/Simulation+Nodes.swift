@@ -53,6 +53,12 @@ extension Simulation {
         if node.bootEpoch > 1 { pastCoverage.count(.recoveries) }
         trace(node, 1, UInt64(node.bootEpoch))
         note("node \(node.id) starts, life \(node.bootEpoch)")
+        // The nodes of a `SimulatedCluster` begin without groups, and found their cluster themselves.
+        if node.bootEpoch == 1, node.position < options.founderCount ?? nodeCount,
+            wishes.contains(where: { $0.voters.contains(node.id) })
+        {
+            node.box?.engine.foundCluster()
+        }
         for group in groupNames.indices { reconcile(group, on: node) }
         touch(node)
         if node.isUp { didBoot?(node.id) }
@@ -80,7 +86,7 @@ extension Simulation {
         configuration.limits = options.limits
         configuration.retention = options.retention
         configuration.snapshots = options.snapshots
-        if node.bootEpoch == 1 { configuration.newestFormat = options.firstFormat }
+        configuration.newestFormat = options.finalFormat
         // Every other start runs the old version of Kraft, until some disk has a later format.
         if options.beginsWithOldestFormat, isFounder, node.bootEpoch % 2 == 1, rolledBack == nil,
             nodes.allSatisfy({ $0.disk.hasOldestFormat })

@@ -103,7 +103,7 @@ extension Simulation {
         }
         // A stub is a snapshot file without state: the state stays in the machine's own folder.
         if capture.checkpoint != nil, !capture.name.isStub { workerCounts.copies += 1 }
-        let inspection = SnapshotInspection(after: nil, allowsFormat7: capture.isOfFormat7)
+        let inspection = SnapshotInspection(after: nil, isCompact: capture.isCompact)
         // A whole state that can't be decoded is stored, so that its restore fails the test.
         let bytes: [UInt8] = SnapshotFile.bytes(of: replica.machine, capture, inspection)
         guard inspection.entries.isEmpty else {

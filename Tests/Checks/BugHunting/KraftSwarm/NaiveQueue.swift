@@ -21,8 +21,6 @@ struct NaiveQueue: Equatable {
 
     private var settings: QueueSettings
     private var version: UInt64
-    var followsFormat5: Bool
-    private var followsFormat6: Bool
     private var jobs: [Job]
     private var keys: [JobKey: UInt64]
     private var nextID: UInt64
@@ -33,8 +31,6 @@ struct NaiveQueue: Equatable {
         (settings, nextID, self.keys) = (
             status.settings, status.nextID, Dictionary(uniqueKeysWithValues: keys)
         )
-        followsFormat5 = status.moves != nil
-        followsFormat6 = shard.followsFormat6(name)
         version = status.version
         let phases: [StoredJob.State: Job.Phase] = [
             .leased: .leased, .dead: .dead, .leaving: .leaving,
@@ -59,7 +55,7 @@ struct NaiveQueue: Equatable {
 
     /// Whether a job is delivered in the order of its arrival, and not of its last failure.
     private func keepsPlace(_ job: Job) -> Bool {
-        settings.followsSQS && (!followsFormat5 || job.tries < (settings.isFIFO ? 1 : 3))
+        settings.followsSQS && job.tries < (settings.isFIFO ? 1 : 3)
     }
 
     /// Returns what the reply must say: ids of jobs, or 1 for each settlement that is done.
@@ -70,8 +66,6 @@ struct NaiveQueue: Equatable {
         -> [UInt64]
     {
         let options = command.options
-        followsFormat5 = followsFormat5 || options != nil
-        followsFormat6 = followsFormat6 || options?.adoptsFormat6 == true
         switch command.action {
         case .configure(let new, let expected) where expected == version:
             configure(new)
@@ -106,7 +100,7 @@ struct NaiveQueue: Equatable {
     }
 
     private mutating func configure(_ new: QueueSettings) {
-        if followsFormat6, new.followsSQS, new.delayMilliseconds != settings.delayMilliseconds {
+        if new.followsSQS, new.delayMilliseconds != settings.delayMilliseconds {
             for (index, job) in jobs.enumerated()
             where job.group != 0 && job.phase == .waiting && job.tries == 0 {
                 jobs[index].end = job.enqueuedAt + new.delayMilliseconds
@@ -161,7 +155,7 @@ struct NaiveQueue: Equatable {
         guard job.phase == .waiting, job.end <= now else { return false }
         return job.group == 0
             || first(of: job.group) == place
-                && !leased(in: job.group).contains { $0 < job.id || !followsFormat6 }
+                && !leased(in: job.group).contains { $0 < job.id }
     }
 
     private func leased(in group: UInt64) -> [UInt64] {
@@ -197,7 +191,7 @@ struct NaiveQueue: Equatable {
             )
             jobs[place].tries -= 1
         case (.extend(let span), let phase):
-            let mayBeLate = !settings.followsSQS || followsFormat5 && !settings.isFIFO
+            let mayBeLate = !settings.followsSQS || !settings.isFIFO
             guard phase == .leased || phase == .waiting && mayBeLate else { return false }
             (jobs[place].phase, jobs[place].end) = (.leased, now + span)
         default: break
@@ -206,7 +200,7 @@ struct NaiveQueue: Equatable {
     }
 
     private mutating func fail(_ place: Int, at now: UInt64) {
-        let hasPolicy = followsFormat5 && settings.redrive != nil
+        let hasPolicy = settings.redrive != nil
         guard settings.followsSQS || hasPolicy || jobs[place].tries < jobs[place].limit else {
             jobs[place].phase = .dead
             return

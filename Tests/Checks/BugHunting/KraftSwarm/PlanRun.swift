@@ -172,7 +172,6 @@ package final class PlanRun: @unchecked Sendable {
 
     /// Opens `books`, and again after each deletion.
     private func runProgram(on process: SimulatedProcess) {
-        process.agent.setCourier { [unowned cluster] in await cluster.deliver($0, until: $1) }
         guard process.id != unknownPeer else { return }
         Environment.spawn { [self] in
             while process.isRunning, !isOver {
@@ -544,10 +543,9 @@ package final class PlanRun: @unchecked Sendable {
         let active = holders(table).filter { $0 != unknownPeer || group.keyspace != PlanRun.books }
         simulation.allow(group.name)
         let members = simulation.kinds(of: name)
-        let format = active.lazy.compactMap(simulation.format).first ?? .newest
         let copies = min(PlanRun.wantedCopies(of: group, table), active.count)
         let witnesses = min(
-            table.wantedWitnesses(of: group.name, in: format) ?? 0, active.count - copies)
+            table.wantedWitnesses(of: group.name) ?? 0, active.count - copies)
         let isRight =
             members.count == copies + witnesses && members.count { $0.kind == .voter } == copies
             && members.allSatisfy { $0.kind != .learner && active.contains($0.node) }

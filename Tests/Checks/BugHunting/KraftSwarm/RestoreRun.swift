@@ -28,7 +28,6 @@ final class RestoreRun: @unchecked Sendable {
     ) {
         var plan = KraftTestKit.Plan.drawn(from: ~seed)
         (plan.nodes, plan.duration) = (3, .seconds(3))
-        // A restore needs the newest format.
         plan.options.beginsWithOldestFormat = false
         plan.options.limits.commandSizeBytes = 1_024
         let keyspace = try? KeyspaceDefinition(

@@ -59,23 +59,4 @@ extension SimulatedCluster {
             }
         }
     }
-
-    /// Stands in for the HTTP requests with which a server reaches nodes of format 3.
-    func deliver(_ message: DirectoryAgent.Message, until deadline: ContinuousClock.Instant) async
-        -> [UInt8]?
-    {
-        await sleep(for: .microseconds(number(in: 100...20_000)))
-        for process in allProcesses where process.isRunning && !simulation.isPaused(process.id) {
-            do throws(KraftError) {
-                switch message {
-                case .report(let bytes): return try process.agent.answer(bytes)
-                case .order(let order):
-                    try await process.cluster.perform(order, timeout: deadline.timeLeft)
-                    return []
-                case .copies: return nil
-                }
-            } catch { if error.code != .notFound { return nil } }
-        }
-        return nil
-    }
 }

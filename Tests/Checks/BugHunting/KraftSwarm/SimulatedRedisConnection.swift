@@ -40,8 +40,6 @@ final class SimulatedRedisConnection: @unchecked Sendable {
 
     private func advance() {
         guard client != nil, !stream.isRunning else { return }
-        stream.isUpgraded = keyspace.format >= .withStoreEdits
-        stream.hasLoggedReads = keyspace.format >= .withLoggedReads
         let router = keyspace.router
         let hasBegun: Bool = stream.next(
             route: { router.ownerIndex($0) }, groups: { nil },

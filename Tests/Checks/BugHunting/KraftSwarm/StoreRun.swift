@@ -137,7 +137,6 @@ private final class EvictionRun: TransactionStage, @unchecked Sendable {
 
     init(seed: UInt64, log: ((String) -> Void)?) {
         var plan = KraftTestKit.Plan.drawn(from: seed)
-        // Nodes tell each other about their memory from format 4 on.
         plan.options.beginsWithOldestFormat = false
         super.init(
             plan, log: log, borders: Bank.accounts.map(\.bytes),
