@@ -26,11 +26,6 @@ public protocol WireFormat: Sendable {
     func isSound(
         _ header: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer, binding: FrameBinding
     ) -> Bool
-
-    @available(*, deprecated, message: "use seal(_:kind:binding:)")
-    func seal(_ frame: UnsafeMutableRawBufferPointer, kind: FrameKind)
-    @available(*, deprecated, message: "use isSound(_:body:binding:)")
-    func isSound(_ header: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer) -> Bool
 }
 
 /// What a frame is for.
