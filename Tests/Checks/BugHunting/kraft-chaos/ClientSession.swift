@@ -91,8 +91,6 @@ struct ClientSession: Sendable {
             case 200, 201, 409: return answer
             case 404 where method == .get: return answer
             case 503: attempts.retry(after: "answers 503")
-            case 504 where attempts.isExcused(node):
-                attempts.retry(after: "answers 504 of old nodes that were being stopped")
             default: attempts.fail("node \(node): \(answer.status) \(answer.text)")
             }
         } catch {
@@ -113,7 +111,6 @@ final class Attempts: Sendable {
         var answered = 0
         var longest = Duration.zero
         var retries: [String: Int] = [:]
-        var excused: Int?
         var errorCount = 0
         var errors: [String] = []
     }
@@ -131,10 +128,6 @@ final class Attempts: Sendable {
 
     /// Notes what every client has to expect of a node that is stopped.
     func retry(after cause: String) { state.withLock { $0.retries[cause, default: 0] += 1 } }
-
-    /// Until the next call, a 504 from this node counts like a closed connection.
-    func excuseUnknownOutcomes(of node: Int?) { state.withLock { $0.excused = node } }
-    func isExcused(_ node: Int) -> Bool { state.withLock { $0.excused == node } }
 
     /// Notes anything else.
     func fail(_ error: String) {

@@ -66,9 +66,6 @@ final class UpgradeOperator: Sendable {
     }
 
     private func stop(_ node: Int) async throws {
-        // 2546421e doesn't finish its transactions when it is stopped.
-        let isOld = cluster.program(of: node) != NodeProcess.executable
-        attempts.excuseUnknownOutcomes(of: isOld ? node : nil)
         let code = await cluster.terminate(node)
         guard code == 0 else {
             throw HarnessError(
@@ -76,7 +73,6 @@ final class UpgradeOperator: Sendable {
                     + cluster.words(of: node, from: 0).joined(separator: "\n").suffix(1_000))
         }
         try await letClientsWork()
-        attempts.excuseUnknownOutcomes(of: nil)
     }
 
     private func start(_ node: Int, with program: String, _ outcome: String) async throws {
