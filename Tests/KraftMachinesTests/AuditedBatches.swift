@@ -34,8 +34,9 @@ extension TransactionalMachine where Machine: RecordStateMachine {
         let context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: milliseconds))
         let ownership = owned.map {
             KeyOwnership(
-                part: $0, isEnforced: true, isAudited: true, judgesFootprints: format > 6,
-                followsFormat8: format > 7, partitionKey: Machine.partitionKey)
+                part: $0, isEnforced: true,
+                auditLevel: format > 7 ? .partitions : format > 6 ? .footprints : .writes,
+                partitionKey: Machine.partitionKey)
         }
         var (replies, start) = (ReplyBuffer(), 0)
         Array(entries.joined()).withUnsafeBytes { bytes in

@@ -3,9 +3,9 @@ import Testing
 
 @Suite("Compact snapshots of records")
 struct CompactSnapshotTests {
-    private func bytes(_ records: Records<some Any>, inFormat7: Bool = true) -> [UInt8] {
+    private func bytes(_ records: Records<some Any>, isCompact: Bool = true) -> [UInt8] {
         var snapshot = records.snapshot().inspected(
-            by: SnapshotInspection(after: nil, allowsFormat7: inFormat7))
+            by: SnapshotInspection(after: nil, isCompact: isCompact))
         var writer = ByteWriter()
         while snapshot.writePiece(into: &writer) {}
         return writer.bytes
@@ -22,7 +22,7 @@ struct CompactSnapshotTests {
         }
     }
 
-    @Test func theirBytesAreFixedAndNeedFormat7() throws {
+    @Test func theirBytesAreFixed() throws {
         var records = Records<Int>()
         records["ab"] = 1
         records["ac"] = 2
@@ -30,7 +30,7 @@ struct CompactSnapshotTests {
         let parts: [[UInt8]] = [[3, 2], [0, 2, 97, 98, 8, 1], [1, 1, 99, 8, 2]]
         let expected = parts.flatMap { $0 + zeros }
         #expect(bytes(records) == expected)
-        #expect(bytes(records, inFormat7: false).first == 1)
+        #expect(bytes(records, isCompact: false).first == 1)
         #expect(try (restored(expected) as Records<Int>).digest == records.digest)
         // The second key shares too much, or is out of order, or its value is too short.
         for (offset, byte) in [(22, 3), (24, 97), (25, 7)] as [(Int, UInt8)] {

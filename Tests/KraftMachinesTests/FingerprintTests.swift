@@ -52,7 +52,7 @@ import Testing
     /// Nil if the states can't be compared.
     private func agree(_ old: some StateMachine, _ new: some StateMachine) throws -> Bool? {
         let earlier = try #require(old.fingerprint(comparableTo: nil))
-        #expect(earlier.basis.count <= ReplayFingerprint.basisLimitBytes)
+        #expect(earlier.evidence.count <= ReplayFingerprint.evidenceLimitBytes)
         return new.fingerprint(comparableTo: earlier).map { $0.hash == earlier.hash }
     }
 

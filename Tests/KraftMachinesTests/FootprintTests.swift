@@ -104,7 +104,7 @@ private struct OwnBatch: RecordStateMachine {
         group.lock("a/2")
         var old = group
         old.format = 6
-        #expect(old.run(call) != .locked && old.held.neededFormat == 6)
+        #expect(old.run(call) != .locked && old.held.linkedKeys.isEmpty)
         #expect(group.ask(call) == "waits" && group.ask(call, isLocal: true) != "waits")
         #expect(group.run(call) == .locked)
         #expect(group.run(.init("b", .get("a/1"), .sum(prefix: "b/"), .price("a/2"))) == .applied)

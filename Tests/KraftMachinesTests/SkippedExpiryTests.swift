@@ -76,7 +76,7 @@ private struct Group<Kind> {
         group.run([.init(key: "login", milliseconds: 200)])
         group.wait(until: 200)
         #expect((group.held.machine.records["login"] == nil) == (format == 8))
-        #expect(group.held.neededFormat == UInt16(format))
+        #expect(group.skips == (format == 8))
         group.wait(until: 3_000)
         #expect(group.held.advanceRefusal?.contains("!\" is undone") == true)
         #expect(

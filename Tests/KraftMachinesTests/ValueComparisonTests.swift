@@ -97,7 +97,7 @@ private struct Streamed: StateMachine, StateSnapshot {
     {
         var note = try #require(old.fingerprint(comparableTo: nil))
         #expect(note.evidence.count <= ReplayFingerprint.evidenceLimitBytes)
-        if format < 7 { note.evidence = [] }
+        if format < 7 { note = try note.inFormat6() }
         return new.fingerprint(comparableTo: note).map { $0.hash == note.hash ? .same : .different }
             ?? .unproven
     }

@@ -150,7 +150,7 @@ extension KeyRule.Verdict {
 
             let rule = KeyRule(owned: owned, binding: binding)
             let verdict = rule.verdict(on: run.footprint, by: caller)
-            let earlier = KeyRule(owned: owned, binding: binding, followsFormat8: false)
+            let earlier = KeyRule(owned: owned, binding: binding, level: .footprints)
                 .verdict(on: run.footprint, by: caller)
             let forced = KeyRule(owned: owned, partedLinks: binding?.links)
                 .verdict(on: run.footprint, by: caller)

@@ -1,9 +1,17 @@
-import KraftMachines
 import KraftRouting
 import RaftCore
 import Testing
 
+@testable import KraftMachines
 @testable import KraftSQLite
+
+extension SQLGroup {
+    /// Whether the group has no links, reservations or locks on what was only read.
+    fileprivate var storesOnlyLocks: Bool {
+        StoredProgramState(state.state.program, state.state.admission).isEmpty
+            && state.transactions.locks.allSatisfy { $0.effect != .none }
+    }
+}
 
 @Suite struct FootprintTests {
     private let buy: [String] = [
@@ -55,7 +63,7 @@ import Testing
         #expect(group.prepare(2, buy) == "done")
         group.finish(1, "p")
         group.finish(2, "a")
-        #expect(group.values == "a=12 b=2 p=11" && group.state.neededFormat == nil)
+        #expect(group.values == "a=12 b=2 p=11" && group.storesOnlyLocks)
     }
 
     @Test func `statements on their own key neither wait nor link`() {
@@ -70,7 +78,7 @@ import Testing
             "UPDATE u INDEXED BY by_n SET n = 3 WHERE n = 2 AND k = ?",
             "DELETE FROM main.t WHERE k = ?",
         ] { #expect(group.run("a", sql, "a") == "", "\(sql)") }
-        #expect(group.state.neededFormat == nil)
+        #expect(group.storesOnlyLocks)
     }
 
     @Test func `a trigger on a view has a footprint`() {

@@ -98,7 +98,9 @@ private enum Chosen: SchemaHistory {
         try Chosen.$steps.withValue([step]) {
             let machine = SQLiteMachine(Notes<Chosen>())
             machine.confine(
-                to: KeyOwnership(part: KeyPart(allOf: .key), isEnforced: true, isAudited: isAudited)
+                to: KeyOwnership(
+                    part: KeyPart(allOf: .key), isEnforced: true,
+                    auditLevel: isAudited ? .writes : .off)
             )
             _ = try machine.execute(["a", "INSERT INTO t VALUES ('a', 1), ('B', 1)"])
             let failure = machine.migrate(to: 1, sparing: []).failure
@@ -159,7 +161,9 @@ private enum Chosen: SchemaHistory {
     {
         let rows = try machine("('a', 1)")
         rows.confine(
-            to: .init(part: KeyPart(allOf: .key), isEnforced: true, isAudited: lock != "format 5"))
+            to: .init(
+                part: KeyPart(allOf: .key), isEnforced: true,
+                auditLevel: lock == "format 5" ? .off : .writes))
         var group = TransactionalMachine(rows)
         var context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: 1))
         let id = TransactionID(process: 1, number: 1)

@@ -35,6 +35,12 @@ private struct Successors: ShopModel {
         #expect(group.read("b") == committed)
     }
 
+    @Test func `a command of format 6 walks its own writes`() {
+        let group = SQLGroup<Successors>()
+        group.format = 6
+        #expect(group.run("a") == "[1, 2, 3, 4, 5]")
+    }
+
     @Test func `a commit in a backup walks them too, although it has no group`() {
         let group = SQLGroup<Successors>()
         group.format = 8

@@ -78,7 +78,7 @@ struct ResultCodeTests {
             try Machine.check(folders: [])
             let rehearsal = machine.rehearse(upTo: 1, sparing: [], isInKeyspace: true)
             #expect(rehearsal.failure?.contains("temp isn't replicated") == true)
-            machine.own(KeyPart(allOf: .key), followsFormat8: true)
+            machine.own(KeyPart(allOf: .key), at: .partitions)
             #expect(machine.migrate(to: 1, sparing: []).step == 0)
             machine.own(KeyPart(allOf: .key))
             #expect(machine.migrate(to: 1, sparing: []).step == 1)
@@ -111,7 +111,7 @@ struct ResultCodeTests {
         try withMachine(
             SchemaMigration("s", sql: sql + (sql.contains("temp.") ? "" : "; DROP TABLE h"))
         ) { machine in
-            machine.own(KeyPart(allOf: .key), isAudited: isAudited)
+            machine.own(KeyPart(allOf: .key), at: isAudited ? .footprints : .off)
             let failure: String? = machine.migrate(to: 1, sparing: []).failure
             #expect(failure == "the migration 's' fails: AUTOINCREMENT has no number left")
             #expect(machine.answer("SELECT k FROM t") == .value(["a"]))
@@ -177,7 +177,7 @@ struct ResultCodeTests {
             UPDATE t SET v = (SELECT min(id) FROM h); DROP TABLE h; -- done
             """
         try withMachine(SchemaMigration("s", sql: script)) { machine in
-            machine.own(KeyPart(allOf: .key), isAudited: isNewest)
+            machine.own(KeyPart(allOf: .key), at: isNewest ? .footprints : .off)
             #expect(machine.migrate(to: 1, sparing: []).failure == nil)
             #expect(machine.answer("SELECT v || '' FROM t") == .value([least]))
         }

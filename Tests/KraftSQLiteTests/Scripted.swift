@@ -24,16 +24,13 @@ struct Scripted: SQLiteModel {
 }
 
 extension SQLiteMachine<Scripted> {
-    convenience init(owning part: KeyPart, isAudited: Bool = true) {
+    convenience init(owning part: KeyPart, at level: AuditLevel = .footprints) {
         self.init(Scripted())
-        own(part, isAudited: isAudited)
+        own(part, at: level)
     }
 
-    func own(_ part: KeyPart, isAudited: Bool = true, followsFormat8: Bool = false) {
-        confine(
-            to: KeyOwnership(
-                part: part, isEnforced: true, isAudited: isAudited, judgesFootprints: isAudited,
-                followsFormat8: followsFormat8))
+    func own(_ part: KeyPart, at level: AuditLevel = .footprints) {
+        confine(to: KeyOwnership(part: part, isEnforced: true, auditLevel: level))
     }
 
     /// The keys that a feed lists.

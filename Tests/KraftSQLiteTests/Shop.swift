@@ -131,8 +131,9 @@ final class SQLGroup<Model: ShopModel> {
     func apply(_ entry: [UInt8]) -> String {
         state.machine.confine(
             to: KeyOwnership(
-                part: owned, isEnforced: true, isAudited: true, judgesFootprints: format > 6,
-                followsFormat8: format > 7, partitionKey: Model.partitionKey))
+                part: owned, isEnforced: true,
+                auditLevel: format > 7 ? .partitions : format > 6 ? .footprints : .writes,
+                partitionKey: Model.partitionKey))
         let context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: milliseconds))
         var replies = ReplyBuffer()
         entry.withUnsafeBytes {

@@ -53,7 +53,7 @@ struct StaleIndexSafetyTests {
             let key: [UInt8] = Array("b".utf8)
             let patch = RowPatch(from: [], to: try #require(author.store).rows(of: key))
             for machine in [first, restored] {
-                machine.own(Self.all, followsFormat8: isFormat8)
+                machine.own(Self.all, at: isFormat8 ? .partitions : .footprints)
                 patch.bytes.withUnsafeBytes { machine.apply(patch: $0, to: key) }
                 let kept: [String] = isFormat8 ? ["b1"] : []
                 #expect(machine.answer(Self.rows) == .value(["a1", "a2"] + kept + ["b2"]))
@@ -68,7 +68,7 @@ struct StaleIndexSafetyTests {
             try insert("('b', 1, '[1]')", into: receiver)
             try insert("('a', 1, '[1]'), ('b', 2, '[1]')", into: giver)
             if hasDuplicates { try insert("('a', 2, json('[1]'))", into: giver) }
-            receiver.own(Self.all, followsFormat8: isFormat8)
+            receiver.own(Self.all, at: isFormat8 ? .partitions : .footprints)
             receiver.absorb(giver)
             let kept: [String] = hasDuplicates ? ["a2", "b1"] : isFormat8 ? ["b1"] : []
             #expect(receiver.answer(Self.rows) == .value(["a1"] + kept + ["b2"]))
@@ -152,7 +152,7 @@ struct StaleIndexSafetyTests {
     {
         try with(columns: "g TEXT AS (v -> '$.a') STORED, \(column)", index) {
             let machine = Machine(Scripted())
-            machine.own(Self.all, followsFormat8: true)
+            machine.own(Self.all, at: .partitions)
             try insert(#"('a', 1, '{"a":[1]}')"#, into: machine)
             #expect(try machine.execute(["a", "DELETE FROM t WHERE k = 'a' AND n = 1"]) == 1)
         }
@@ -161,7 +161,7 @@ struct StaleIndexSafetyTests {
     @Test func `format 8 refuses a mark that a stored column passes on`() throws {
         try with(columns: "g AS (v) STORED, h AS (json_array(g)) STORED,", "") {
             let machine = Machine(Scripted())
-            machine.own(Self.all, followsFormat8: true)
+            machine.own(Self.all, at: .partitions)
             #expect(throws: DatabaseError.self) {
                 try insert("('a', 1, json('[1]'))", into: machine)
             }

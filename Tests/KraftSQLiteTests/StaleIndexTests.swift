@@ -192,7 +192,7 @@ struct StaleIndexTests {
     ) throws {
         try with("\(table("g AS (v), h AS (json_array(v))")); CREATE INDEX i ON t (\(term))") {
             let machine = Machine(Scripted())
-            machine.own(KeyPart(allOf: .key), followsFormat8: true)
+            machine.own(KeyPart(allOf: .key), at: .partitions)
             for sql in [
                 "REPLACE INTO t (k, n, v) VALUES ('a', 1, json('[1]'))",
                 "REPLACE INTO t (k, n, v) VALUES ('a', 1, json('[2]') || '')",
@@ -245,13 +245,15 @@ struct StaleIndexTests {
         }
     }
 
-    @Test func `a step of format 8 leaves no stale entry`() throws {
+    @Test(arguments: [false, true])
+    func `a step leaves a stale entry only before format 8`(isFormat8: Bool) throws {
         try with(Self.embedding, step: "UPDATE t SET v = json(v)") {
             let machine = Machine(Scripted())
-            machine.own(KeyPart(allOf: .key), followsFormat8: true)
+            machine.own(KeyPart(allOf: .key), at: isFormat8 ? .partitions : .footprints)
             _ = try machine.execute(["a", "INSERT INTO t VALUES ('a', 1, '[1]')"])
             #expect(machine.migrate(to: 1, sparing: []).step == 1)
-            #expect(try findings(of: machine) == ["ok"])
+            let found: [String] = try findings(of: machine)
+            #expect((found == ["ok"]) == isFormat8)
         }
     }
 }

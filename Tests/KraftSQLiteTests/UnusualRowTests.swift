@@ -31,7 +31,7 @@ struct UnusualRowTests {
         throws
     {
         try withTable("(k TEXT COLLATE NOCASE, PRIMARY KEY (k COLLATE BINARY)) WITHOUT ROWID") {
-            let machine = Machine(owning: all, isAudited: isAudited)
+            let machine = Machine(owning: all, at: isAudited ? .footprints : .off)
             _ = try machine.execute(["a", "INSERT INTO t VALUES ('A'), ('Z'), ('a'), ('z')"])
             #expect(machine.split(off: high).keys() == (isAudited ? ["z"] : ["Z", "z"]))
             #expect(machine.keys() == (isAudited ? ["A", "Z", "a"] : ["A", "a"]))
@@ -69,7 +69,7 @@ struct UnusualRowTests {
                 "a", "INSERT INTO t VALUES ('a', 1), ('b', '012'), ('c', 2.0)",
             ])
             #expect(machine.migrate(to: 1, sparing: []).failure != nil)
-            machine.own(all, isAudited: false)
+            machine.own(all, at: .off)
             try #require(machine.migrate(to: 1, sparing: []).failure == nil)
             let digest = machine.digest()
 
@@ -107,7 +107,8 @@ struct UnusualRowTests {
     @Test(arguments: [true, false])
     func `from format 6 on, a key that SQLite takes for an integer is refused`(isAudited: Bool) {
         withTable("(k BLOB PRIMARY KEY) WITHOUT ROWID") {
-            let machine = SQLiteMachine(owning: KeyPart(allOf: .key), isAudited: isAudited)
+            let machine = SQLiteMachine(
+                owning: KeyPart(allOf: .key), at: isAudited ? .footprints : .off)
             let count = try? machine.execute(["1.0", "INSERT INTO t VALUES (1.0)"])
             #expect(count == (isAudited ? nil : 1) && machine.failure == nil)
         }

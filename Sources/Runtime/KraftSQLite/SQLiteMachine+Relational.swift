@@ -67,21 +67,19 @@ extension SQLiteMachine: RelationalStateMachine {
 
     package func lackOfRoom() -> String? { try? latching { try store?.lackOfRoom() } }
 
-    private var followsFormat8: Bool { ownership?.followsFormat8 == true }
-
-    /// What an entry's step must fulfil. It depends on the format in which the entry was written.
+    /// What an entry's step must fulfil.
     private var stepRules: StepRules {
-        StepRules(
-            owned: enforcedPart, keepsKeys: audit != nil, checksAllDefaults: audit != nil,
-            guardsSequences: footprintAudit != nil, refusesTemp: followsFormat8,
-            repairsJSON: followsFormat8, keepsDuplicates: followsFormat8)
+        var step: StepRules = rules.step
+        step.owned = enforcedPart
+        return step
     }
 
     private func rehearsalRules(isInKeyspace: Bool) -> StepRules {
-        StepRules(
-            owned: enforcedPart, keepsKeys: isInKeyspace || ownership != nil,
-            checksAllDefaults: true, guardsSequences: true, refusesTemp: true, repairsJSON: true,
-            keepsDuplicates: true, namesKey: true)
+        var step: StepRules = EntryRules(at: .current).step
+        step.owned = enforcedPart
+        step.keepsKeys = isInKeyspace || ownership != nil
+        step.namesKey = true
+        return step
     }
 
     package func migrate(to step: Int, sparing locked: [[UInt8]]) -> MigrationOutcome {
@@ -158,11 +156,11 @@ extension SQLiteMachine: RelationalStateMachine {
             guard let rows = part.store, try !others.isEmpty || rows.size().keyCount > 0 else {
                 return
             }
-            let keeps: Bool = try followsFormat8 || rows.hasDuplicates()
+            let keeps: Bool = try rules.step.keepsDuplicates || rows.hasDuplicates()
             if rows.step != store.step {
                 store.connection.restrictions.changes.isIncomplete = true
                 _ = try store.advance(to: rows.step, sparing: own, by: stepRules)
-                try rows.setKeyCollation(collatesKeys)
+                try rows.setKeyCollation(rules.collatesKeys)
                 _ = try rows.advance(to: store.step, sparing: others, by: stepRules)
             }
             if rows.step != store.step, own.isEmpty, try store.size().keyCount == 0 {
@@ -276,7 +274,8 @@ extension SQLiteMachine: RelationalStateMachine {
     package func apply(patch: UnsafeRawBufferPointer, to key: [UInt8]) {
         try? withStore {
             try $0.apply(
-                RowPatch(patch), to: key, keepsDuplicates: followsFormat8, replaced: noteReplacement
+                RowPatch(patch), to: key, keepsDuplicates: rules.step.keepsDuplicates,
+                replaced: noteReplacement
             )
         }
     }

@@ -45,6 +45,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     public private(set) var failure: (any Error)?
     /// The keys that the group owns. Commands may be kept from writing rows of other keys.
     private(set) var ownership: KeyOwnership?
+    private(set) var rules = EntryRules(at: nil)
     package private(set) var audit: KeyAudit?
     private let firstStage = MigrationStage(of: SQLiteMachine.self)
     /// Descriptions of discarded rows, until the node collects them with `takeFindings`.
@@ -78,15 +79,14 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         let made = try Store(
             Self.schema, at: location, step: store?.step ?? 0, cacheSizeBytes: cacheSizeBytes,
             scratchFolder: scratchFolder)
-        try made.setKeyCollation(collatesKeys)
+        try made.setKeyCollation(rules.collatesKeys)
         try made.setNotesReads(notesReads)
         return made
     }
 
-    var collatesKeys: Bool { ownership?.isAudited == false }
     private var notesReads: Bool { Model.partitionKey.isDeclared || footprintAudit != nil }
-    /// Nil before format 7.
-    var footprintAudit: KeyAudit? { ownership?.judgesFootprints == true ? audit : nil }
+    /// Nil unless the audit judges footprints.
+    var footprintAudit: KeyAudit? { rules.recordsFootprints ? audit : nil }
 
     /// Runs `body`. Any error that it throws sets `failure`, which stops the machine permanently.
     func latching<Value>(_ body: () throws -> Value) throws -> Value {
@@ -155,8 +155,10 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             func apply(_ db: Database) throws -> Reply {
                 var stage: MigrationStage = firstStage
                 stage.step = db.migrationCount
-                db.connection.followsFormat8 = ownership?.followsFormat8 ?? isRedo
-                db.connection.narrowingKeys = db.connection.followsFormat8 ? ownership?.part : nil
+                db.connection.refusesMarkedJSON = rules.refusesMarkedJSON
+                db.connection.drainsLoops =
+                    isRedo ? rules.drainsLoopsInCommits : rules.recordsFootprints
+                db.connection.narrowingKeys = rules.narrowsFootprints ? ownership?.part : nil
                 return try key.withUnsafeBytes { ownKey in
                     audit?.startRecording(besides: ownKey)
                     defer { audit?.stopRecording() }
@@ -430,9 +432,10 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
 extension SQLiteMachine {
     package func confine(to ownership: KeyOwnership?) {
         self.ownership = ownership
-        audit = ownership.flatMap { $0.isAudited ? KeyAudit($0) : nil }
+        rules = EntryRules(at: ownership?.auditLevel)
+        audit = ownership.flatMap { $0.auditLevel > .off ? KeyAudit($0) : nil }
         try? latching {
-            try store?.setKeyCollation(collatesKeys)
+            try store?.setKeyCollation(rules.collatesKeys)
             try store?.setNotesReads(notesReads)
         }
     }

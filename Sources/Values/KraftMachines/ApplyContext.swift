@@ -10,7 +10,7 @@ public struct ApplyContext: Hashable, Sendable {
     /// The reading of the group's clock. Never less than for an earlier entry.
     public var time: GroupTime
     @usableFromInline var stage: MigrationStage
-    /// Whether named times follow the wall clocks, as they do from format 8 on. Set only for the
+    /// Whether named times follow the wall clocks. Set only for the
     /// commands of a `CommittedBatch`.
     @usableFromInline package var keepsNamedTimes: Bool
     /// How far `time` is ahead of the wall clocks. Set only for a `CommittedBatch` and its advance.

@@ -33,16 +33,14 @@ public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
     /// It answers at the latest after the first duration that the method returned, and before the
     /// request's timeout. Waiting writes nothing to the log.
     func longPollTimeout(for query: Query) -> Duration?
-
-    /// Another name for `longPollTimeout(for:)`.
-    @available(*, deprecated, renamed: "longPollTimeout(for:)")
-    func patience(for query: Query) -> Duration?
 }
 
 extension KeyedStateMachine {
     public static var partitionKey: PartitionKey { .undeclared }
 
     public static func isRefusal(_ reply: Reply) -> Bool { false }
+
+    public func longPollTimeout(for query: Query) -> Duration? { nil }
 
     public mutating func split(off keys: [[UInt8]]) -> Self { split(off: KeyPart(only: keys)) }
 

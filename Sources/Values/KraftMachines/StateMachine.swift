@@ -48,8 +48,6 @@ public protocol StateMachine: RequestTypes {
     associatedtype Answer
     /// The captured state that `snapshot()` returns, and that is then written piece by piece.
     associatedtype Snapshot: StateSnapshot
-    /// `ApplyContext`. The compiler infers it from `apply(_:at:)`. `LogIndex` is deprecated.
-    associatedtype ApplyArgument
 
     /// Replicas whose machines have different names don't belong together: their nodes refuse
     /// requests with `conflict`. By default the name of the type. Keep the old name if you rename
@@ -63,9 +61,9 @@ public protocol StateMachine: RequestTypes {
     /// Executes one committed command.
     ///
     /// - Parameter command: The command, decoded from the log.
-    /// - Parameter context: The command's index and time. Declare it as an `ApplyContext`.
+    /// - Parameter context: The command's index and time.
     /// - Returns: The reply for the proposer.
-    mutating func apply(_ command: Command, at context: ApplyArgument) -> Reply
+    mutating func apply(_ command: Command, at context: ApplyContext) -> Reply
 
     /// Whether commands may take longer than a fraction of a millisecond, or block. False by
     /// default.
@@ -148,11 +146,6 @@ public protocol StateMachine: RequestTypes {
     /// the event loop; otherwise on another thread, with a copy of the machine. The default is
     /// false.
     static var isDigestCheap: Bool { get }
-
-    /// Serves deprecated spellings. Don't implement it.
-    static func applyArgument(for context: ApplyContext) -> ApplyArgument
-    /// The deprecated spelling of a run of commands. Don't implement it.
-    mutating func apply(_ batch: IndexedBatch, replies: inout ReplyBuffer)
 }
 
 extension StateMachine {

@@ -10,18 +10,18 @@ struct GeneratedExpressionTests {
     private typealias Mismatch = SchemaTrial.Mismatch
 
     @Test(arguments: [true, false])
-    func `no statement on computed values stops a replica`(followsFormat8: Bool) {
+    func `no statement on computed values stops a replica`(isFormat8: Bool) {
         let environment = ProcessInfo.processInfo.environment
         let first = environment["KRAFT_SCHEMA_FROM"].flatMap { UInt64($0) } ?? 1
         let count = environment["KRAFT_SCHEMA_SEEDS"].flatMap { Int($0) } ?? 30
         var (changeCount, failureCount) = (0, 0)
         for seed in (first...).prefix(count) where failureCount < 5 {
             let generator = ExpressionGenerator(seed: seed)
-            var history: [String] = [generator.schema(hasJSONConditions: followsFormat8)]
+            var history: [String] = [generator.schema(hasJSONConditions: isFormat8)]
             do {
                 try Scripted.$chosen.withValue(
                     Schema(script: history[0], keyColumns: ["t": "k", "u": "k"])
-                ) { changeCount += try run(generator, followsFormat8, noting: &history) }
+                ) { changeCount += try run(generator, isFormat8, noting: &history) }
             } catch {
                 if count == 1 { print(history.joined(separator: ";\n")) }
                 failureCount += 1
@@ -38,11 +38,11 @@ struct GeneratedExpressionTests {
     /// Gives the same statements to two replicas, of which one is restored again and again. In format 8
     /// they must stay equal. Returns the number of changed rows.
     private func run(
-        _ generator: ExpressionGenerator, _ followsFormat8: Bool, noting history: inout [String]
+        _ generator: ExpressionGenerator, _ isFormat8: Bool, noting history: inout [String]
     ) throws -> Int {
         let replicas: [Machine] = [Machine(Scripted()), Machine(Scripted())]
         for replica in replicas {
-            replica.own(KeyPart(allOf: .key), followsFormat8: followsFormat8)
+            replica.own(KeyPart(allOf: .key), at: isFormat8 ? .partitions : .footprints)
         }
         var changeCount = 0
         for _ in 0..<30 {
@@ -60,7 +60,7 @@ struct GeneratedExpressionTests {
             }
             if let failure = replicas.compactMap(\.failure).first { throw failure }
             // SQLite 3.40 may show a whole number of such a column as a fraction until it is stored.
-            guard followsFormat8, !history[0].contains("REAL AS") else { continue }
+            guard isFormat8, !history[0].contains("REAL AS") else { continue }
             guard replies[0] == replies[1], states[0] == states[1] else {
                 throw Mismatch(description: "the replicas differ: \(replies), \(states)")
             }

@@ -15,7 +15,7 @@ struct KeyGraph {
 
     /// The two ways to find the keys of a table.
     enum Solver {
-        /// Takes one limit of each variable, and needs no arguments. It is part of format 7.
+        /// Takes one limit of each variable, and needs no arguments. It is part of the format.
         case firstLimit
         /// Intersects all limits, once the arguments are known. See `KeyPlan`.
         case intersection

@@ -1,6 +1,6 @@
 import CKraftSQLite
 
-/// Prevents the stale values that `JSONInputs` describes, from format 8 on.
+/// Prevents the stale values that `JSONInputs` describes.
 extension Store {
     /// `SQLITE_SUBTYPE`, which old headers lack.
     private static let readsSubtypes: Int32 = 0x10_0000
@@ -18,7 +18,7 @@ extension Store {
         try connection.define("kraft_check_mark", flags: Store.readsSubtypes) { call, _, values in
             let connection: Connection = .of(call)
             // A commit repeats its commands without an audit, and mustn't be refused.
-            guard sqlite3_value_subtype(values?[0]) != 0, connection.followsFormat8,
+            guard sqlite3_value_subtype(values?[0]) != 0, connection.refusesMarkedJSON,
                 connection.restrictions.caller == .command, connection.restrictions.audit != nil
             else { return }
             let table: String = sqlite3_value_text(values?[1]).map { String(cString: $0) } ?? ""

@@ -21,8 +21,10 @@ final class Connection {
     var migrations: (names: [String], count: Int) = ([], 0)
     /// Whether the model declares a partition key.
     var isPartitioned: Bool = false
-    /// Whether the command that runs belongs to an entry of format 8.
-    @exclusivity(unchecked) var followsFormat8: Bool = false
+    /// See `EntryRules.refusesMarkedJSON`. Set for each command.
+    @exclusivity(unchecked) var refusesMarkedJSON: Bool = false
+    /// Whether a command's open loops read their remaining rows before it writes. Set for each command.
+    @exclusivity(unchecked) var drainsLoops: Bool = false
     /// The group's keys, while the footprints of a model without a partition key intersect their limits.
     @exclusivity(unchecked) var narrowingKeys: KeyPart?
     /// The values of each `DatabaseList` that a running statement has as an argument.
@@ -272,12 +274,12 @@ final class Connection {
     }
 
     /// SQLite takes a row that vanishes under a running join for a damaged file, which would stop all
-    /// replicas. Entries before format 7 see their own writes, as they did, and so do the commits of format 7.
+    /// replicas. A loop that isn't drained sees the command's own writes.
     private func drainLoops(before sql: String) {
         let isNeeded: Bool =
             restrictions.caller == .migration
             ? guardsSequences && SQLTokens.of(sql).contains { $0 == "DELETE" || $0 == "REPLACE" }
-            : isPartitioned || followsFormat8 || restrictions.audit?.judgesFootprints == true
+            : isPartitioned || drainsLoops
         if isNeeded { for drain in openLoops { drain() } }
     }
 
@@ -322,8 +324,7 @@ final class Connection {
     /// Returns whether there is a row.
     func step(_ statement: Statement) throws -> Bool {
         if let failure { throw failure }
-        // A short statement may end before SQLite calls the progress handler. The votes of format 7
-        // count these calls.
+        // A short statement may end before SQLite calls the progress handler.
         if restrictions.caller == .query, pollInterruption() { throw Connection.interruption }
         if restrictions.caller == .migration { sequenceGuards = SequenceGuards() }
         let written: WrittenRows = restrictions.written

@@ -46,7 +46,7 @@ final class Restrictions {
     var foreignRow: (table: String, key: String)?
     /// Whether some table has row ids.
     var hidesRowIDs: Bool = false
-    /// Whether keys are compared by their column's collation, as entries before format 6 are applied.
+    /// See `EntryRules.collatesKeys`.
     var collatesKeys: Bool = false
     /// Set when a migration drops a table, which SQLite doesn't count as a change of rows.
     var hasDroppedTable: Bool = false
@@ -184,7 +184,7 @@ final class Restrictions {
     }
 
     /// 1 and 1.0 are routed as two keys, but are one to SQLite, so a merge would drop one of their
-    /// rows. From format 6 on, commands and the attempts of transactions may not write the latter.
+    /// rows. Audited commands and the attempts of transactions may not write the latter.
     private func rejection(toKey key: OpaquePointer?) -> String? {
         guard sqlite3_value_type(key) == SQLITE_FLOAT,
             audit != nil || confinesDeletions && !collatesKeys,

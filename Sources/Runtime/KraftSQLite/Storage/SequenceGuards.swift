@@ -64,7 +64,7 @@ struct SequenceGuards {
             (SELECT max(seq) FROM sqlite_sequence
             WHERE name = (SELECT tbl_name FROM \(database).sqlite_schema WHERE name = '\(name)'))
             """
-        // Entries from format 7 on refuse an explicit -1 too.
+        // A guard that refuses by itself refuses an explicit -1 too.
         let refuses: Bool = db.connection.guardsSequences && database == "main"
         try db.connection.run(
             script: """

@@ -91,9 +91,8 @@ extension Store {
     /// the wrong group, and is deleted. `replaced` gets the descriptions of the deleted row and of
     /// its replacement.
     ///
-    /// - Parameter keepsDuplicates: Whether rows stay that are equal in a computed index. They do from
-    ///   format 8 on. In format 7 they do only if `other` had such rows before this entry migrated it,
-    ///   because release 0.7.0 halts in that case, and otherwise deletes them.
+    /// - Parameter keepsDuplicates: Whether rows stay that are equal in a computed index. For old
+    ///   entries, see `hasDuplicates`.
     func absorbRows(
         from other: Store, keepsDuplicates: Bool = false, replaced: (String, String) -> Void
     ) throws {

@@ -50,22 +50,6 @@ extension Store {
         return try liftedRules.liftUniqueness(of: computed, on: connection)
     }
 
-    /// Whether rows are equal in a computed unique index. It copies them all to find out.
-    func hasDuplicates() throws -> Bool {
-        guard try !computedTables().isEmpty else { return false }
-        let (copy, cursor) = (try makeTemporary(at: step), RowCursor(connection, tables))
-        do {
-            try copy.movingRows {
-                while try cursor.advance() {
-                    try cursor.row.bytes.withUnsafeBytes {
-                        try copy.insert($0, keepsDuplicates: false)
-                    }
-                }
-            }
-        } catch let error as DatabaseError where error.isConstraintViolation { return true }
-        return false
-    }
-
     /// Inserts rows, and throws if one breaks a rule of its table.
     func insertValidRows(_ cursor: RowCursor) throws {
         try movingRows {

@@ -2,7 +2,7 @@ import CKraftSQLite
 import KraftMachines
 import KraftRouting
 
-/// What a step must fulfil. The defaults are the rules of format 5, by which its entries replay.
+/// What a step must fulfil. The defaults ask the least. `EntryRules` has those of an entry.
 struct StepRules {
     /// A step has written rows, and must run again so that its keys can be checked.
     struct KeysNotListed: Error {}

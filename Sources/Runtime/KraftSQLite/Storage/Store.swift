@@ -23,12 +23,12 @@ final class Store {
     /// For estimating the number of rows, because counting them would take a scan.
     private static let assumedRowSizeBytes = 128
     /// Lets a file give free pages back. It takes effect in an empty file, or with `VACUUM`.
-    private static let shrinkable: String = "PRAGMA auto_vacuum = INCREMENTAL"
+    static let shrinkable: String = "PRAGMA auto_vacuum = INCREMENTAL"
     /// A file isn't shrunk for less than this.
     private static let leastSpareBytes: Int = 4 << 20
 
     /// A checkpoint is stored in rows of this size, because SQLite allows 10^9 bytes in a row. A
-    /// checkpoint is larger only while a large part moves between groups, which needs format 5.
+    /// checkpoint is larger only while a large part moves between groups.
     @TaskLocal static var checkpointRowSizeBytes: Int = 900_000_000
 
     let connection: Connection
@@ -55,7 +55,7 @@ final class Store {
     private var areEntriesSynced = false
     /// Whether triggers check the keys of rows that are written.
     var checksKeys = false
-    /// Whether those triggers include the `ReadTriggers`, as they do from format 7 on.
+    /// Whether those triggers include the `ReadTriggers`, which footprints need.
     var notesReads: Bool = false
     /// Whether the open transaction has changed the schema or the triggers. Until it is committed,
     /// SQLite reads the schema again after each rollback to a savepoint.
@@ -239,12 +239,14 @@ final class Store {
     }
 
     /// Gives the free pages back, in a transaction of its own. That needs some room at first, so a
-    /// failure is ignored. The file of an earlier release is rewritten once.
+    /// failure is ignored.
     private func shrink() throws {
         let isShrinkable: Bool = try number("PRAGMA auto_vacuum") != 0
-        let script: String =
-            isShrinkable ? "PRAGMA incremental_vacuum" : "\(Store.shrinkable); VACUUM"
-        sqlite3_exec(connection.handle, script, nil, nil, nil)
+        if isShrinkable {
+            sqlite3_exec(connection.handle, "PRAGMA incremental_vacuum", nil, nil, nil)
+        } else {
+            rewriteOldFile()
+        }
         keptFreePages = try number("PRAGMA freelist_count")
     }
 
@@ -301,7 +303,7 @@ final class Store {
             case .failure:
                 try audit?.endFailedRun(checksBorders: foreignWrite == nil)
                 // The model's own error may come from rows that this group doesn't have.
-                if audit?.judgesFootprints == true, let foreignWrite { throw foreignWrite }
+                if audit?.judgesOnlyWrites == false, let foreignWrite { throw foreignWrite }
             }
         } catch { result = .failure(error) }
         guard !isAttempt else { return result }

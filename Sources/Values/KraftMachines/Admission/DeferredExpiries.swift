@@ -2,7 +2,7 @@ import KraftRouting
 
 /// Remembers the records that are due and haven't expired: their expiry was undone, or too many were due at
 /// once. Calls on them must wait, and the group must know when to try again. The limits and pauses are
-/// part of format 7.
+/// part of the format.
 struct DeferredExpiries: Equatable, Codable {
     /// An expiry that was undone.
     private struct Entry: Equatable, Codable {
@@ -15,8 +15,8 @@ struct DeferredExpiries: Equatable, Codable {
 
     /// How many records expire at one reading of the clock, or in one entry without a command.
     static var batchLimit: Int { 1_000 }
-    /// With this many undone expiries, all others wait for the next retry. From format 8 on, only those
-    /// that wait for locks can be so many.
+    /// With this many undone expiries, all others wait for the next retry. Only those that wait
+    /// for locks can be so many, because refused ones are `skipped`.
     static var countLimit: Int { 256 }
 
     /// Ascending by key, and at most `countLimit`.
@@ -25,7 +25,7 @@ struct DeferredExpiries: Equatable, Codable {
     private(set) var overdueTime: GroupTime?
     /// Whether `batchLimit` was reached at `overdueTime`.
     private var isExhausted: Bool = false
-    /// Nil before format 8, and while few expiries are refused.
+    /// Nil while few expiries are refused.
     var skipped: SkippedExpiries?
 
     var isEmpty: Bool { entries.isEmpty && overdueTime == nil && skipped == nil }

@@ -37,7 +37,7 @@ extension KeyAdmission {
         _ step: TransactionCommand, _ reply: TransactionReply, judgedBy audit: KeyAudit,
         at context: ApplyContext, lockTime: GroupTime
     ) {
-        guard let reads = audit.shareReads.take(), audit.judgesFootprints, let share = step.share
+        guard let reads = audit.shareReads.take(), !audit.judgesOnlyWrites, let share = step.share
         else { return }
         if getsTurnInLine(step) { audit.rejection = nil }
         updateReservation(share.reservationID, after: audit, at: context.time)
@@ -82,7 +82,8 @@ extension KeyAdmission {
     mutating func endRenewal() { renewedKeys = nil }
 
     /// Whether a share may lock its keys, and take shared locks on `reads`. If a write is prepared on
-    /// what it reads, it reserves those keys, unless it can queue for them in the leader's line.
+    /// what it reads, it queues for those keys in the leader's line. An old entry without a `ReadCheck`
+    /// reserves them instead.
     ///
     /// - Parameter due: The records that are due at `time`.
     mutating func admitReads(

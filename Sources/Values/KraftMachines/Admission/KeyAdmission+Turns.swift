@@ -30,7 +30,7 @@ extension KeyAdmission {
     /// So replicas stay equal even if the command looks keys up in another order on each of them.
     mutating func endCommand(_ entry: CommittedBatch.Entry, judgedBy audit: KeyAudit) {
         defer { updateWriter(after: audit, at: entry.context) }
-        guard audit.judgesFootprints else { return }
+        guard !audit.judgesOnlyWrites else { return }
         let rejection: KeyRule.Verdict? = audit.rejection.take()
         guard rejection != nil || hasWaiters else { return }
         let id: UInt64 = Reservations.id(ofCommand: entry.bytes)

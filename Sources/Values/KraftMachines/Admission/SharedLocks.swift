@@ -8,7 +8,6 @@ import KraftRouting
 ///
 /// Any `finish` of its attempt releases a shared lock. But `finish` goes only to the groups of the attempt's keys,
 /// and a split may part a shared lock from them. It is then an *orphan*.
-/// Shared locks need format 7.
 struct SharedLocks: Equatable, Codable {
     struct Lock: Equatable, Codable {
         fileprivate var attempt: StoredHead
@@ -18,7 +17,7 @@ struct SharedLocks: Equatable, Codable {
         fileprivate var startMilliseconds: UInt64
         /// When it became an orphan; nil if it is none.
         fileprivate var orphanedMilliseconds: UInt64?
-        /// Set while the anchor is in this group, but is only read. Needs format 8.
+        /// Set while the anchor is in this group, but is only read.
         fileprivate var isAnchorRead: Bool?
 
         var head: TransactionHead { attempt.head }

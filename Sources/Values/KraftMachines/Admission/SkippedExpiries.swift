@@ -2,7 +2,7 @@
 ///
 /// Records expire in the order of their deadlines, so one position in that order says which ones were tried.
 /// The group skips all records up to it, and calls don't wait for them. It retries them in rounds, each of
-/// which goes through the keys in small steps. The limits and pauses are part of format 8.
+/// which goes through the keys in small steps. The limits and pauses are part of the format.
 struct SkippedExpiries: Equatable, Codable {
     /// Skipping begins with this many refused expiries, and ends after a round with less than half as many.
     static var threshold: Int { 128 }

@@ -1,7 +1,7 @@
 import KraftRouting
 
 /// Collects what each command of a batch touches, and has `KeyAdmission` and `KeyRule` judge it. It serves
-/// records and SQL alike. Entries of format 6 are judged only by the records that they change.
+/// records and SQL alike. For old entries, see `KeyAudit+WritesOnly`.
 ///
 /// `@unchecked Sendable`: only the thread that applies the batch uses it.
 package final class KeyAudit: @unchecked Sendable {
@@ -34,11 +34,11 @@ package final class KeyAudit: @unchecked Sendable {
     /// It has a fixed address, because it is the thread's current recorder between two calls.
     let recorder: UnsafeMutablePointer<FootprintRecorder> = .allocate(capacity: 1)
 
-    @exclusivity(unchecked) private(set) var ownKey: [UInt8]?
+    @exclusivity(unchecked) var ownKey: [UInt8]?
     /// The keys that the command has changed; nil while it has only one key.
     @exclusivity(unchecked) private var span: KeySpan?
     @exclusivity(unchecked) private var hasPut: Bool = false
-    @exclusivity(unchecked) private var violation: Violation?
+    @exclusivity(unchecked) var violation: Violation?
 
     package init(_ ownership: KeyOwnership) {
         self.ownership = ownership
@@ -48,9 +48,7 @@ package final class KeyAudit: @unchecked Sendable {
 
     deinit { recorder.deinitialize(count: 1).deallocate() }
 
-    package var judgesFootprints: Bool { ownership.judgesFootprints }
-
-    /// Begins a command. The key is nil for a deadline, and in format 6 if it isn't known.
+    /// Begins a command. The key is nil for a deadline, and for an old entry if it isn't known.
     package func begin(_ key: [UInt8]?) {
         (ownKey, span, hasPut, violation) = (key, nil, false, nil)
         rejection = nil
@@ -58,7 +56,7 @@ package final class KeyAudit: @unchecked Sendable {
 
     /// Notes what this thread touches, until `stopRecording`. The key must stay valid for that long.
     package func startRecording(besides ownKey: UnsafeRawBufferPointer?) {
-        if judgesFootprints { recorder.start(besides: ownKey) }
+        if !judgesOnlyWrites { recorder.start(besides: ownKey) }
     }
 
     package func stopRecording() { recorder.stop() }
@@ -86,24 +84,12 @@ package final class KeyAudit: @unchecked Sendable {
         hasPut = hasPut || !isDeletion
         // The command's route and the wrapper have checked its own key.
         guard ownKey?.elementsEqual(key) != true else { return }
-        guard judgesFootprints else { return judgeInFormat6(key, isDeletion: isDeletion) }
+        guard !judgesOnlyWrites else { return judgeWrite(to: key, isDeletion: isDeletion) }
         recorder.pointee.note(key, isDeletion ? .deleted : .stored)
         if !isDeletion, !ownership.partitionKey.isDeclared { link(key) }
     }
 
-    private func judgeInFormat6(_ key: UnsafeRawBufferPointer, isDeletion: Bool) {
-        guard ownership.part.contains(key) else {
-            guard !isDeletion else { return }
-            violation = .refused(
-                "the command writes the key \(KeyAudit.quoted(key)), which another group owns: "
-                    + "use a transaction, or give the keys a common prefix or {tag}")
-            return
-        }
-        if violation == nil, admission?.transactions.lock(on: key) != nil { violation = .locked }
-        if ownKey == nil { ownKey = Array(key) } else { link(key) }
-    }
-
-    private func link(_ key: UnsafeRawBufferPointer) {
+    func link(_ key: UnsafeRawBufferPointer) {
         if span == nil { span = ownKey.map { KeySpan($0, in: ownership.part) } }
         span?.add(Array(key))
     }
@@ -111,7 +97,7 @@ package final class KeyAudit: @unchecked Sendable {
     /// Ends a run, which is kept unless this throws.
     package func end() throws(Violation) {
         if let violation { throw violation }
-        if judgesFootprints { try judgeFootprint() }
+        if !judgesOnlyWrites { try judgeFootprint() }
         if hasPut, let written = span?.links { links = written.union(links) }
     }
 
@@ -123,7 +109,7 @@ package final class KeyAudit: @unchecked Sendable {
         if !checksBorders { note(.refusal("the command writes a row that another group owns")) }
         let binding: KeyBinding? = rule.binding
         defer { rule.binding = binding }
-        if judgesFootprints { try judgeFootprint(checksBorders: checksBorders) }
+        if !judgesOnlyWrites { try judgeFootprint(checksBorders: checksBorders) }
     }
 
     private func judgeFootprint(checksBorders: Bool = true) throws(Violation) {
@@ -132,7 +118,7 @@ package final class KeyAudit: @unchecked Sendable {
         if hasPut { ownKey?.withUnsafeBytes { footprint.note($0, .stored) } }
         rule.owned = checksBorders ? ownership.part : nil
         rule.partitionKey = ownership.partitionKey
-        rule.followsFormat8 = ownership.followsFormat8
+        rule.level = ownership.auditLevel
         rule.isInTransaction = shareReads != nil
         let caller: KeyRule.Caller = ownKey.map { .command(key: $0) } ?? .deadline
         let verdict: KeyRule.Verdict =

@@ -1,7 +1,7 @@
 import KraftRouting
 
 /// The rule for a machine that declares a `PartitionKey`: a call with a key uses only that key's partition.
-/// The verdict depends neither on the group's borders nor on earlier calls. It is part of format 8.
+/// The verdict depends neither on the group's borders nor on earlier calls. It is part of the format.
 extension KeyRule {
     package static var guide: String { "See docs/guides/choosing-keys.md" }
 

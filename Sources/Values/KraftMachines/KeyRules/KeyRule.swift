@@ -36,8 +36,8 @@ package struct KeyRule {
     var partedLinks: KeyLinks?
     /// Whether the command belongs to a transaction. It changes only the advice in a refusal.
     var isInTransaction: Bool = false
-    /// False for the entries of a group that doesn't follow format 8 yet.
-    var followsFormat8: Bool = true
+    /// Lower only for old entries.
+    var level: AuditLevel = .current
 
     func verdict(on footprint: consuming Footprint, by caller: Caller) -> Verdict {
         var footprint: Footprint = footprint

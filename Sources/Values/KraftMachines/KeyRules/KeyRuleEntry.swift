@@ -1,7 +1,7 @@
 /// A log entry by which Kraft itself changes a keyed group. A query, an undone command or a snapshot may
 /// find something out on one replica only, and this entry tells all replicas.
 ///
-/// Its bytes are `TransactionMark`, the byte 65, and this value. Needs format 7.
+/// Its bytes are `TransactionMark`, the byte 65, and this value.
 package enum KeyRuleEntry: Codable, BinaryCodable {
     /// Keeps the keys of a query together.
     case link(KeyBinding)
@@ -12,7 +12,7 @@ package enum KeyRuleEntry: Codable, BinaryCodable {
     case setAside([[UInt8]])
     /// Deletes some of the keys with a prefix. The reply says whether none is left.
     case discard(prefix: [UInt8])
-    /// Like `discard`, for a partition that is a single key. Needs format 8.
+    /// Like `discard`, for a partition that is a single key.
     case discardKey([UInt8])
 
     private static let tag: UInt8 = 65

@@ -13,9 +13,9 @@ struct ProgramState: Equatable {
     var checksWrites: Bool?
     /// The keys that commands have written together. Nil while each has written only its own key.
     var links: KeyLinks?
-    /// The keys that calls have used together, from format 7 on.
+    /// The keys that calls have used together.
     var binding: KeyBinding?
-    /// The links of `binding` that forced splits have parted, from format 8 on. They prevent no split.
+    /// The links of `binding` that forced splits have parted. They prevent no split.
     var partedLinks: KeyLinks?
 
     init() {}

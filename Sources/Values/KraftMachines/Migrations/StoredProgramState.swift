@@ -1,6 +1,6 @@
 /// The form in which snapshots have a `ProgramState`, and the parts of a `KeyAdmission` besides the locks and
 /// the seal. The names and the order of these properties are part of the format, so the types in memory can
-/// change without it. It needs format 6, and isn't stored while it is empty.
+/// change without it. It isn't stored while it is empty, nor is a property that is nil.
 struct StoredProgramState: Codable, BinaryCodable {
     let step: Int
     let lastStep: MigrationStep?
@@ -8,16 +8,12 @@ struct StoredProgramState: Codable, BinaryCodable {
     let recordKind: String?
     let links: KeyLinks?
     private let drainEnd: UInt64?
-
-    // These need format 7. They aren't encoded while they are nil.
     let binding: KeyBinding?
     private let deferredAdvance: DeferredAdvance?
     private let expiries: DeferredExpiries?
     let checksWrites: Bool?
     private let reserved: Reservations?
     private let held: SharedLocks?
-
-    /// Needs format 8, and isn't encoded while it is nil.
     let partedLinks: KeyLinks?
 
     init(_ program: ProgramState, _ admission: KeyAdmission = KeyAdmission()) {
@@ -45,14 +41,8 @@ struct StoredProgramState: Codable, BinaryCodable {
     }
 
     var isEmpty: Bool {
-        step == 0 && recordKind == nil && links == nil && drainEnd == nil && !needsFormat7
-            && !needsFormat8
-    }
-
-    var needsFormat8: Bool { partedLinks != nil || expiries?.skipped != nil }
-
-    var needsFormat7: Bool {
-        binding != nil || deferredAdvance != nil || expiries != nil || checksWrites != nil
-            || reserved != nil || held != nil
+        step == 0 && recordKind == nil && links == nil && drainEnd == nil && binding == nil
+            && deferredAdvance == nil && expiries == nil && checksWrites == nil && reserved == nil
+            && held == nil && partedLinks == nil
     }
 }

@@ -1,5 +1,5 @@
 /// A `RecordStateMachine` whose records can have deadlines. Kraft finds the next one without a scan, and
-/// no fresh read or command sees a record after its deadline. Needs format 7.
+/// no fresh read or command sees a record after its deadline.
 ///
 /// ```swift
 /// struct Holds: ExpiringStateMachine {

@@ -66,7 +66,7 @@ extension RecordStateMachine {
         let result: Result<Reply, any Error> = key.withUnsafeBytes { ownKey in
             log.startRecording(besides: ownKey)
             defer { log.audit?.stopRecording() }
-            return Result { try applyOrThrow(command, at: Self.applyArgument(for: context)) }
+            return Result { try applyOrThrow(command, at: context) }
         }
         if case .failure = result { withRecords { log.undo(&$0) } }
         if let violation = log.settle(&records.storage, as: .command) { throw violation }

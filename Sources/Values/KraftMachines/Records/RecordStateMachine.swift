@@ -91,7 +91,7 @@ extension RecordStateMachine {
             records.storage.beginWatch(allowing: $0)
         }
         let reply: Reply
-        do { reply = try applyOrThrow(command, at: Self.applyArgument(for: context)) } catch {
+        do { reply = try applyOrThrow(command, at: context) } catch {
             // These records are a copy, which is dropped once the reason has been read.
             watch.note(thrown: error)
             return nil

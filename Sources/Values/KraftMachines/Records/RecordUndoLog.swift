@@ -16,7 +16,7 @@ final class RecordUndoLog {
     @exclusivity(unchecked) var target: (forms: RecordForms, form: Int)?
     /// Set if commands may write only values that these types can decode.
     @exclusivity(unchecked) var checkedForms: RecordForms?
-    /// Stands for `Footprint.unreadableKey` before format 7, when such a record has moved in.
+    /// Stands for `Footprint.unreadableKey` unless `isJudged`, when such a record has moved in.
     @exclusivity(unchecked) var unreadableKey: [UInt8]?
     /// As they were at `begin`.
     @exclusivity(unchecked) private var unreadable = UnreadableRecords()
@@ -49,10 +49,11 @@ final class RecordUndoLog {
         } else {
             audit = ownership.map(KeyAudit.init)
         }
-        recorder = ownership?.judgesFootprints == true ? audit?.recorder : nil
+        recorder = audit?.judgesOnlyWrites == false ? audit?.recorder : nil
     }
 
-    @usableFromInline var judgesFootprints: Bool { recorder != nil }
+    /// Whether commands are judged by their footprints.
+    @usableFromInline var isJudged: Bool { recorder != nil }
 
     /// Notes what a command touches, until `endCommand`.
     @usableFromInline
@@ -254,7 +255,7 @@ final class RecordUndoLog {
         visitChanges(in: storage) { key, old in
             if let (forms, form) = target,
                 !forms.convert(
-                    key, in: &storage.tree, to: form, replacing: judgesFootprints ? old : nil)
+                    key, in: &storage.tree, to: form, replacing: isJudged ? old : nil)
             {
                 // Nobody can be told that a write of `advance` is refused.
                 if isCommand { refusal = forms.refusal(inForm: form) }

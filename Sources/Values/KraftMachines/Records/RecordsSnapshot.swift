@@ -5,7 +5,7 @@
 // In version 2, each value begins with its form (1 byte): see `RecordForms`. That version is written
 // only if some record has been converted. A record that its type can't decode has `unreadableMark` in
 // front, always has its form, and may be out of order.
-// Version 3 has `CompactRecords`, and neither forms nor such marks. It needs format 7.
+// Version 3 has `CompactRecords`, and neither forms nor such marks.
 
 private let pieceSizeBytes = 64 << 10
 private let pieceLimitBytes: Int = 128 << 10
@@ -159,7 +159,7 @@ public struct RecordsSnapshot: StateSnapshot {
 extension RecordsSnapshot: InspectableSnapshot {
     package mutating func attach(_ inspection: SnapshotInspection) {
         if checkedForms != nil { self.inspection = inspection }
-        if inspection.allowsFormat7 { compact = CompactRecords() }
+        if inspection.isCompact { compact = CompactRecords() }
     }
 }
 

@@ -32,7 +32,7 @@ package final class SnapshotInspection: @unchecked Sendable {
 
         var description: String {
             "the record \(KeyAudit.quoted(key)) can't be decoded by its own type, so the log is "
-                + "kept until the record is overwritten, or set aside in format 7"
+                + "kept until the record is overwritten, or set aside"
         }
     }
 
@@ -42,23 +42,23 @@ package final class SnapshotInspection: @unchecked Sendable {
     private static let entryLimit: Int = 64
 
     let decodes: Bool
-    let allowsFormat7: Bool
+    let isCompact: Bool
     private var known: Digests
     private var passed = Digests(capacity: 0)
     private var unreadable: [(keys: [[UInt8]], sizeBytes: Int)] = []
 
     /// - Parameter earlier: An inspection of the same group that has ended.
     /// - Parameter decodes: False lets all records pass.
-    /// - Parameter allowsFormat7: Whether only nodes of that format or a later one will read the snapshot.
+    /// - Parameter isCompact: Whether to write `CompactRecords`, as a group does that judges footprints.
     package init(
-        after earlier: SnapshotInspection?, decodes: Bool = true, allowsFormat7: Bool = false
+        after earlier: SnapshotInspection?, decodes: Bool = true, isCompact: Bool = false
     ) {
-        self.allowsFormat7 = allowsFormat7
+        self.isCompact = isCompact
         self.decodes = decodes
         known = earlier?.passed ?? Digests(capacity: 0)
     }
 
-    /// The commands that set the unreadable records aside. They need format 7.
+    /// The commands that set the unreadable records aside.
     package var entries: [[UInt8]] { unreadable.map { KeyRuleEntry.setAside($0.keys).entry } }
 
     var failure: Failure? { unreadable.first.map { Failure(key: $0.keys[0]) } }

@@ -57,7 +57,7 @@ extension RecordStorage {
     /// Tells the observers that the program has asked for an unreadable record.
     func noteUnreadable(_ key: [UInt8]) {
         watch?.refusal = CommandRefusal(UnreadableRecords.refusal(toRead: key))
-        if let undoLog, !undoLog.judgesFootprints { undoLog.unreadableKey = key }
+        if let undoLog, !undoLog.isJudged { undoLog.unreadableKey = key }
         // The lowest key, so that the order of the lookups doesn't matter.
         recorder?.pointee.update {
             if $0.unreadableKey.map({ precedes(key, $0) }) ?? true { $0.unreadableKey = key }

@@ -11,9 +11,9 @@ struct ReplayEvidence {
     }
 
     struct Sample {
-        /// Nil in format 6, and if the sample is from another entry.
+        /// Nil in an old baseline, and if the sample is from another entry.
         var key: [UInt8]?
-        /// Nil in format 6.
+        /// Nil in an old baseline.
         var form: Int?
         var sizeBytes: Int
         /// The encoded value. If it is too large, only its first byte, where its version stands.
@@ -30,7 +30,7 @@ struct ReplayEvidence {
 
     /// The number of records, or the digest of a machine without records.
     var summary: UInt64
-    /// The digest and the size of all bytes. Nil in format 6.
+    /// The digest and the size of all bytes. Nil in an old baseline.
     var totals: (digest: UInt64, sizeBytes: UInt64)?
     /// Whether the hashes have all changes that were made to objects.
     var coversObjects: Bool = false
@@ -56,11 +56,7 @@ struct ReplayEvidence {
     }
 
     func fingerprint(hash: UInt64) -> ReplayFingerprint {
-        var (basis, evidence): (ByteWriter, ByteWriter) = (ByteWriter(), ByteWriter())
-        let first: [UInt8] = samples.first?.bytes ?? []
-        basis.write(summary)
-        basis.write(UInt32(clamping: samples.first?.sizeBytes ?? 0))
-        basis.write(raw: first.count + 12 <= ReplayFingerprint.basisLimitBytes ? first : [first[0]])
+        var evidence = ByteWriter()
         for number in [summary, totals?.digest, totals?.sizeBytes] { evidence.write(number ?? 0) }
         coversObjects.encode(into: &evidence)
         for sample in samples {
@@ -73,7 +69,7 @@ struct ReplayEvidence {
                 evidence.write(hash)
             }
         }
-        return ReplayFingerprint(hash: hash, basis: basis.bytes, evidence: evidence.bytes)
+        return ReplayFingerprint(hash: hash, evidence: evidence.bytes)
     }
 }
 
@@ -95,26 +91,20 @@ extension ReplayEvidence {
 
     /// Nil if the fingerprint is of another kind.
     init?(in fingerprint: ReplayFingerprint) {
-        let isOfFormat6: Bool = fingerprint.evidence.isEmpty
-        let bytes: [UInt8] = isOfFormat6 ? fingerprint.basis : fingerprint.evidence
-        guard let read = try? bytes.withUnsafeBytes({ try Self($0, isOfFormat6: isOfFormat6) })
-        else { return nil }
+        let read: ReplayEvidence? =
+            fingerprint.evidence.isEmpty
+            ? try? fingerprint.basis.withUnsafeBytes { try Self(oldBasis: $0) }
+            : try? fingerprint.evidence.withUnsafeBytes { try Self($0) }
+        guard let read else { return nil }
         self = read
         guard !fingerprint.isOfSameEntry else { return }
         totals = nil
         for index in samples.indices { samples[index].key = nil }
     }
 
-    private init(_ bytes: UnsafeRawBufferPointer, isOfFormat6: Bool) throws {
+    private init(_ bytes: UnsafeRawBufferPointer) throws {
         var reader = ByteReader(bytes)
         self.init(summary: try reader.read())
-        guard !isOfFormat6 else {
-            let sizeBytes = Int(try reader.read(UInt32.self))
-            if sizeBytes > 0 {
-                samples = [Sample(sizeBytes: sizeBytes, bytes: Array(bytes[12...]))]
-            }
-            return
-        }
         totals = (try reader.read(), try reader.read())
         coversObjects = try Bool(from: &reader)
         while reader.remaining > 0 {

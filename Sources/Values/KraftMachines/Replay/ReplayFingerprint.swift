@@ -3,7 +3,6 @@
 ///
 /// Unlike a digest, it doesn't depend on the order of fields.
 package struct ReplayFingerprint: Hashable, Sendable {
-    package static let basisLimitBytes: Int = 200
     package static let evidenceLimitBytes: Int = 4_096
     /// A machine that writes more than this piece by piece gets `tooLarge`.
     fileprivate static let streamLimitBytes: Int = 4 << 20
@@ -11,10 +10,9 @@ package struct ReplayFingerprint: Hashable, Sendable {
     package static let tooLarge = ReplayFingerprint(hash: 0, basis: [0])
 
     package var hash: UInt64
-    /// Tells a later program whether it calculates hashes in the same way. Never longer than
-    /// `basisLimitBytes`.
+    /// Tells a later program whether it calculates hashes in the same way. Never longer than 200 bytes.
     package var basis: [UInt8]
-    /// The encoded `ReplayEvidence`, if there is any. From format 7 on, notes have it in place of `basis`.
+    /// The encoded `ReplayEvidence`, if there is any. Notes then have it in place of `basis`.
     package var evidence: [UInt8]
     /// False if it may be that of another entry than the one that it is compared with. Then only the
     /// encoding tells whether it is comparable.

@@ -38,12 +38,6 @@ protocol KeyStorage<Machine>: AnyObject, Sendable {
     /// Whether a `FootprintRecorder` sees which keys a query without a key uses.
     var queriesLeaveFootprints: Bool { get }
 
-    /// What the current batch is judged by; nil if it isn't judged.
-    func ownership(of machine: Machine) -> KeyOwnership?
-
-    /// Ends the queries that follow once they have spent the budget, if that is possible. Nil lets them run on.
-    func limitQueries(of machine: Machine, to budget: QueryBudget?)
-
     /// Is called before a query whose footprint is judged by these keys.
     func willAnswerQuery(in machine: Machine, owning owned: KeyPart?)
 
@@ -136,7 +130,6 @@ protocol KeyStorage<Machine>: AnyObject, Sendable {
 extension KeyStorage {
     // Only SQL.
     func audit(of machine: Machine) -> KeyAudit? { nil }
-    func limitQueries(of machine: Machine, to budget: QueryBudget?) {}
     func willAnswerQuery(in machine: Machine, owning owned: KeyPart?) {}
     func performIfCertain(
         _ share: Transaction, at context: ApplyContext, in machine: Machine,

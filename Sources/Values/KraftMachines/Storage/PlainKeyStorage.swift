@@ -23,8 +23,6 @@ final class PlainKeyStorage<Machine: KeyedStateMachine>: KeyStorage {
         machine.advance(at: context)
     }
 
-    func ownership(of machine: Machine) -> KeyOwnership? { nil }
-
     // MARK: Transactions
 
     var auditsTransactions: Bool { false }

@@ -16,7 +16,7 @@ extension RecordKeyStorage {
         let undoLog: RecordUndoLog = log.undoLog
         undoLog.audit(ownership)
         setForms(of: undoLog, group.state.program)
-        let isJudged: Bool = undoLog.judgesFootprints
+        let isJudged: Bool = undoLog.isJudged
         group.state.isInJudgedBatch = isJudged
         group.machine.withRecords {
             tracker.begin(&$0)

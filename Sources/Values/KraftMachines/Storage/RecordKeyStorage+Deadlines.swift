@@ -1,6 +1,6 @@
 /// Runs a machine's deadlines: its `advance`, and the expiries of an `ExpiringStateMachine`.
 ///
-/// From format 7 on, each run is judged like a command. But nobody repeats a deadline that is undone, so
+/// In a judged batch, each run is judged like a command. But nobody repeats a deadline that is undone, so
 /// `KeyAdmission` remembers it, and later calls on its keys wait behind it.
 extension RecordKeyStorage {
     /// For an entry that only moves the group's time.

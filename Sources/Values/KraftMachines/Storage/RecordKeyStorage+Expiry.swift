@@ -75,7 +75,7 @@ extension RecordKeyStorage {
         deferred.beginBatch(at: time)
         state.admission.deferredExpiries = deferred
         retrySkipped(at: context, in: &machine, &state, log)
-        let maySkip: Bool = log.audit?.ownership.followsFormat8 == true
+        let maySkip: Bool = log.audit?.ownership.auditLevel.skipsRefusedExpiries == true
         var count: Int = 0
         while !isExhausted, let key = updateNextExpiry(at: time, in: &machine, &state) {
             let undone: UndoneExpiry? = expireOrDefer(key, at: context, in: &machine, &state, log)

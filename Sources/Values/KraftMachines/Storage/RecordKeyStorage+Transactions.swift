@@ -123,7 +123,7 @@ extension RecordKeyStorage {
 
     /// Ends a command on the copy. Returns why it is refused, if it has thrown or its record can't be stored.
     ///
-    /// - Parameter original: The group's records; nil before format 7.
+    /// - Parameter original: The group's records; nil unless the batch is judged by footprints.
     private func settle(
         _ key: [UInt8], in copy: inout Machine, at step: Int, original: RecordStorage?
     ) -> CommandRefusal? {

@@ -34,10 +34,6 @@ final class RecordKeyStorage<Machine: RecordStateMachine>: KeyStorage, @unchecke
 
     // MARK: Queries
 
-    func ownership(of machine: Machine) -> KeyOwnership? {
-        machine.records.storage.undoLog?.audit?.ownership
-    }
-
     func visitRecords(
         in interval: KeyInterval, of machine: Machine, _ visit: FollowableState.RecordVisitor
     ) {

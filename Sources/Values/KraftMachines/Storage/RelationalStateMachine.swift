@@ -27,7 +27,7 @@ package protocol RelationalStateMachine: AnyObject, KeyedStateMachine, CustomFin
     func interruptQueries(when isAbandoned: (@Sendable () -> Bool)?)
 
     /// The keys by which the queries that follow are judged, so that their footprints can be narrowed to those.
-    /// Nil gives them the footprints of format 7.
+    /// Nil leaves them as wide as the first limit of each key makes them.
     var queriedKeys: KeyPart? { get set }
 
     /// A closure that answers a query once, on any thread, from the present rows. Nil unless those are persisted.

@@ -5,8 +5,8 @@ import RaftCore
 /// transaction's commands are tried and rolled back, and run again at the commit.
 ///
 /// A lock has the time of the attempt (8 bytes), and the key's commands as blobs. Its version is the
-/// attempt's index. A command that has read other keys could do something else at its second run. So from
-/// format 7 on, one patch of the rows then replaces the key's commands. With a partition key, a command may
+/// attempt's index. A command that has read other keys could do something else at its second run. So
+/// one patch of the rows then replaces the key's commands. With a partition key, a command may
 /// also write other keys. Each of those gets a lock with a patch too.
 final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
     // MARK: Commands and queries
@@ -28,15 +28,6 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
 
     func advance(_ machine: inout Machine, at context: ApplyContext) {
         machine.advance(at: context)
-    }
-
-    func ownership(of machine: Machine) -> KeyOwnership? { machine.audit?.ownership }
-
-    func limitQueries(of machine: Machine, to budget: QueryBudget?) {
-        machine.interruptQueries(when: budget?.spend)
-        // These queries belong to an entry, so their footprints are part of the format.
-        let ownership: KeyOwnership? = machine.audit?.ownership
-        machine.queriedKeys = ownership?.followsFormat8 == true ? ownership?.part : nil
     }
 
     func willAnswerQuery(in machine: Machine, owning owned: KeyPart?) {
@@ -184,7 +175,7 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
         machine.rehearse(upTo: step, sparing: state.lockedKeys, isInKeyspace: isInKeyspace)
     }
 
-    /// From format 6 on, a step first lets the locks drain, because it has to copy all rows of each key that
+    /// An audited step first lets the locks drain, because it has to copy all rows of each key that
     /// is still locked.
     func migrate(
         to step: Int, at time: GroupTime, in machine: inout Machine, _ state: inout KeyedGroupState
@@ -197,9 +188,8 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
         machine.migrate(to: step, sparing: state.lockedKeys)
     }
 
-    /// Before format 8, such keys wait until their attempt is finished.
     func migrate(unlocked keys: [KeyBytes], in machine: Machine, _ state: KeyedGroupState) -> Bool {
-        ownership(of: machine)?.followsFormat8 == true
+        machine.audit?.ownership.auditLevel.migratesRenewedKeys == true
             && machine.release(keys.map(\.bytes), sparing: state.lockedKeys)
     }
 

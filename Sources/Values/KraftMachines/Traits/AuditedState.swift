@@ -4,14 +4,12 @@ import KraftRouting
 package protocol AuditedState: StateMachine {
     /// Which borders would part keys that are used together.
     var links: KeyLinks? { get }
-    /// Two such keys, quoted. Empty if only entries of format 6 have linked keys.
+    /// Two such keys, quoted. Empty if only old entries have linked keys.
     var linkedKeys: [String] { get }
     /// Why the group's `advance` is being undone; nil unless it is refused.
     var advanceRefusal: String? { get }
     /// The first key whose record can't be decoded; nil if none has been set aside.
     var unreadableKey: [UInt8]? { get }
-    /// The format that the machine's snapshot needs; nil if it has nothing of format 6 or later.
-    var neededFormat: UInt16? { get }
 
     /// Ascending keys with about this much data between them. Unlike borders, they may lie inside a partition.
     func keys(every byteCount: Int) -> [[UInt8]]

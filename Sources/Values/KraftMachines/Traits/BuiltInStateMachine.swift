@@ -11,16 +11,7 @@ package protocol BuiltInStateMachine: StateMachine {
     /// cheap and independent.
     static var dividesAsCopy: Bool { get }
 
-    /// Whether nodes of format 5 can't read this state, so that it can't be restored into their cluster.
-    var needsFormat6: Bool { get }
-
-    /// Whether an encoded command is unknown to nodes of format 5, and must stay out of their logs.
-    static func needsFormat6(command bytes: [UInt8]) -> Bool
-
-    /// Whether an encoded command is unknown to nodes of format 7, and must stay out of their logs.
-    static func needsFormat8(command bytes: [UInt8]) -> Bool
-
-    /// Whether an encoded command names a time of the wall clocks. From format 8 on, the leader then
+    /// Whether an encoded command names a time of the wall clocks. The leader then
     /// makes sure that the command is applied with `ApplyContext.keepsNamedTimes`.
     static func namesTime(command bytes: UnsafeRawBufferPointer) -> Bool
 
@@ -53,9 +44,6 @@ package protocol BuiltInStateMachine: StateMachine {
 extension BuiltInStateMachine {
     package static var hasFeed: Bool { true }
     package static var dividesAsCopy: Bool { false }
-    package var needsFormat6: Bool { false }
-    package static func needsFormat6(command bytes: [UInt8]) -> Bool { false }
-    package static func needsFormat8(command bytes: [UInt8]) -> Bool { false }
     package static func namesTime(command bytes: UnsafeRawBufferPointer) -> Bool { false }
     package func checkLimits(
         of share: Transaction, at time: GroupTime, preparedSizes: (_ prefix: [UInt8]) -> [Int]

@@ -14,7 +14,7 @@ struct KeyedGroupState: Sendable {
     /// See `MigratingState`.
     var migrationEntryCount: Int = 0
     var cache = StorageCache()
-    /// Set while a storage applies a batch under the rules of format 7, and runs its deadlines itself.
+    /// Set while a storage judges a batch by its footprints, and runs its deadlines itself.
     var isInJudgedBatch: Bool = false
     /// Nil unless a node wants to hear how the calls use their keys.
     var keyUseObserver: KeyUse.Observer?
@@ -121,14 +121,6 @@ struct KeyedGroupState: Sendable {
     /// otherwise still be committed.
     var isEmpty: Bool {
         time == .zero && admission.transactions.isEmpty && !admission.isSealed && stored.isEmpty
-    }
-
-    /// The format that `header` needs; nil if it has nothing of format 6 or later.
-    var neededFormat: UInt16? {
-        let stored: StoredProgramState = stored
-        guard !stored.needsFormat8 else { return 8 }
-        let locksReads: Bool = admission.transactions.locks.contains { $0.effect == .none }
-        return stored.needsFormat7 || locksReads ? 7 : stored.isEmpty ? nil : 6
     }
 
     /// The time, the locks and decisions, a byte with flags unless that is 0, and the `StoredProgramState`

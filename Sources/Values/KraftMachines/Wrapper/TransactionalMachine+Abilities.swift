@@ -59,12 +59,6 @@ extension TransactionalMachine: AuditedState {
         state.admission.deferredAdvance?.refusal ?? state.admission.deferredExpiries?.refusal
     }
 
-    package var neededFormat: UInt16? {
-        guard unreadableKey == nil else { return max(7, state.neededFormat ?? 7) }
-        let isBuiltIn6: Bool = Machine.traits.builtIn?.recast(machine).needsFormat6 == true
-        return state.neededFormat ?? (isBuiltIn6 ? 6 : nil)
-    }
-
     package func keys(every byteCount: Int) -> [[UInt8]] {
         machine.borders(in: KeyPart(allOf: .key), every: byteCount)
     }

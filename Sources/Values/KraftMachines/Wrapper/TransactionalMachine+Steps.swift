@@ -79,7 +79,7 @@ extension TransactionalMachine: TransactionalState {
     /// Prepares the share of a closure, which has `ReadStep`s after its commands.
     ///
     /// All keys and reads are locked even if a command is refused, because the refusal may come from a stale
-    /// read. The coordinator finds that out from the votes. Their last is the commands' refusal, or empty.
+    /// read. The coordinator finds that out with its `ReadCheck`. The last reply is the commands' refusal, or empty.
     private mutating func prepareWithReads(
         _ head: TransactionHead, _ share: Transaction, at context: ApplyContext
     ) -> TransactionReply {
@@ -116,9 +116,7 @@ extension TransactionalMachine: TransactionalState {
         }
         state.admission.lockReads(reads.keys, of: share, for: head, index: context.index, at: time)
         if share.hasReadCheck { transactions.keepIndexes(of: earlier) }
-        let votes: [[UInt8]] = reads.votes(
-            of: machine, in: storage, renewed: renewed, at: context.time)
-        return .done(outcome.replies + votes + [outcome.refusal])
+        return .done(outcome.replies + reads.replies(endingIn: outcome.refusal))
     }
 
     private mutating func admit(

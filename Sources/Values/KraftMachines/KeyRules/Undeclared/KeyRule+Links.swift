@@ -2,24 +2,25 @@ import KraftRouting
 
 /// The rule for a machine that declares no partition key. Its calls may use any keys of their group, so the
 /// group links those keys, and guesses from punctuation which ranges a call needs whole.
-/// docs/undeclared-keys.md has the rule. Its verdicts are part of formats 7 and 8.
+/// docs/undeclared-keys.md has the rule. Its verdicts are part of the format.
 extension KeyRule {
     func verdict(byLinks footprint: Footprint, of caller: Caller, in owned: KeyPart) -> Verdict {
+        if level < .partitions,
+            let refusal = oldRefusal(ofRangesIn: footprint, of: caller, in: owned)
+        {
+            return refusal
+        }
         let stores: Bool = footprint.stores
         var span: KeySpan? = caller.key.map { KeySpan($0, in: owned) }
         var scans: [KeyInterval] = []
         for range in footprint.ranges {
             switch reach(of: range, by: caller, stores: stores, in: owned) {
-            case .scan: scans.append(range)
+            case .scan, .cleanupElsewhere: scans.append(range)
             case .whole(let positions): for end in positions { span?.add(range.start, at: end) }
-            case .parted where followsFormat8 && owned.hasKeys(seenIn: range, by: footprint):
+            case .parted where owned.hasKeys(seenIn: range, by: footprint):
                 // The rest of the range is in other groups already, so links couldn't keep it whole.
                 scans.append(range)
-            case .parted:
-                return refusal(
-                    by: caller,
-                    "reads the range from \(KeyAudit.quoted(range.start)), of which other groups "
-                        + "own keys")
+            case .parted: return refusal(by: caller, toRead: range)
             }
         }
         let scanned = KeySet(scans)
@@ -42,6 +43,12 @@ extension KeyRule {
             }
         }
         return .allowed(span?.binding(beyond: binding))
+    }
+
+    func refusal(by caller: Caller, toRead range: KeyInterval) -> Verdict {
+        refusal(
+            by: caller,
+            "reads the range from \(KeyAudit.quoted(range.start)), of which other groups own keys")
     }
 
     private func refusal(by caller: Caller, _ action: String) -> Verdict {
@@ -70,15 +77,17 @@ extension KeyRule {
         }
     }
 
-    private enum Reach {
+    enum Reach {
         /// The run takes whichever records its group has.
         case scan
+        /// A scan by a write, of a range that begins in another group and has none of this group's borders.
+        case cleanupElsewhere
         /// The run needs all of the range, which lies between these positions.
         case whole([[UInt8]])
         case parted
     }
 
-    private func reach(of range: KeyInterval, by caller: Caller, stores: Bool, in owned: KeyPart)
+    func reach(of range: KeyInterval, by caller: Caller, stores: Bool, in owned: KeyPart)
         -> Reach
     {
         // An open range that begins below the call's key is read for as long as it stays there.
@@ -114,9 +123,10 @@ extension KeyRule {
             return .whole([range.start, isPrefix ? range.start + [.max] : end])
         }
         // A write may also clean up a prefix that lies in other groups. It is no such cleanup if the
-        // border was forced through linked keys. Format 7 also refuses it if the group has none of the range.
-        let isNeeded: Bool = border.map(partsLinks) ?? !followsFormat8
-        return isRequired || isNeeded ? .parted : .scan
+        // border was forced through linked keys.
+        guard !isRequired else { return .parted }
+        guard let border else { return .cleanupElsewhere }
+        return partsLinks(at: border) ? .parted : .scan
     }
 
     private func partsLinks(at border: [UInt8]) -> Bool {
@@ -137,7 +147,7 @@ extension KeyRule {
 }
 
 extension Footprint {
-    fileprivate var stores: Bool { keys.contains { $0.use.contains(.stored) } }
+    var stores: Bool { keys.contains { $0.use.contains(.stored) } }
 }
 
 extension KeyPart {

@@ -19,7 +19,7 @@ struct RangeWalks: Sendable {
         var fromEnd: [UInt8]?
     }
 
-    /// Further ranges count whole. Part of format 8.
+    /// Further ranges count whole. Part of the format.
     private static var countLimit: Int { 256 }
 
     /// Each range occurs once.
