@@ -31,6 +31,27 @@ import Testing
         }
     }
 
+    @Test func `a new cluster's first use waits for a majority, and not for the last founder`()
+        throws
+    {
+        try SimulatedCluster.runPlainly(nodes: 5, isPlaced: false, cutOff: [1, 2]) { cluster in
+            var late: [OnDemandKeyspace<Tallies>] = []
+            for id in cluster.nodes {
+                late.append(
+                    try await cluster.node(id).keyspace(onDemand: "late", .hash(groups: 1)) {
+                        Tallies()
+                    })
+            }
+            #expect(await errorCode { try await late[0].get(timeout: .seconds(5)) } == .unavailable)
+            #expect(await errorCode { try await cluster.node(1).status(of: "late.1") } == .notFound)
+            let keyspace: Keyspace<Tallies> = try await late[2].get(timeout: .seconds(20))
+            #expect(try await keyspace.propose("a", timeout: .seconds(20)) == 1)
+            cluster.heal()
+            let again: Keyspace<Tallies> = try await late[0].get(timeout: .seconds(20))
+            #expect(try await again.propose("a", timeout: .seconds(20)) == 2)
+        }
+    }
+
     @Test func `the tokens' keyspace begins after a founder has left`() throws {
         try SimulatedCluster.runPlainly(isPlaced: false) { cluster in
             _ = try await cluster.openLate(after: [3])

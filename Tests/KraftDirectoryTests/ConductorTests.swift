@@ -308,13 +308,9 @@ private struct Pair {
         #expect(pair.report().count == idle.count)
     }
 
-    @Test func `in format 3 a report says nothing that a released node would refuse`() throws {
+    @Test func `a report says what the node serves, and where it is`() throws {
         var pair = Pair()
         pair.seen.serves = ["kv", "books"]
-        pair.seen.format = FormatVersion(3)
-        // The table's version, the report's format, the node, room, no groups, no reports of groups.
-        #expect(pair.report() == [0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 1, 0, 0])
-        pair.seen.format = FormatVersion(4)
         _ = try pair.round()
         let profile = pair.leader.office?.scheduler.reports.node(2)?.profile
         #expect(profile == .init(serves: ["books", "kv"], datacenter: "east"))

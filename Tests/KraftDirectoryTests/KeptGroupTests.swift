@@ -55,8 +55,6 @@ import Testing
             [("a", ""), ("a.7", "f"), ("a.2", "k"), ("b", "m")], epoch: 3, isPinned: false, &scene)
         scene.change("a.7") { ($0.owned, $0.epoch) = (KeyPart(noneOf: .key), Epoch(4)) }
         scene.change("a.2") { ($0.owned, $0.epoch) = (part(from: "f", to: "m"), Epoch(5)) }
-        let old = scene.directory.updates(in: scene.reports, keepsPins: false)
-        #expect(old.count == 1 && old.allSatisfy { if case .publish = $0 { true } else { false } })
         scene.tick(at: 0)
         #expect(scene.directory.table.group("a.2")?.part == part(from: "f", to: "m"))
         #expect(disposable(scene) == [])

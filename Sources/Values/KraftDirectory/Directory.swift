@@ -103,9 +103,9 @@ public struct Directory: Hashable, Sendable {
         case .createGroup(let descriptor, let copies): try create(descriptor, copies: copies)
         case .removeGroup(let name, let id): return try remove(name, id)
         case .publish(let descriptors, let isPinned):
-            return try publish(descriptors, isPinned: isPinned, keepsPins: false)
+            return try replayPublication(of: descriptors, isPinned: isPinned)
         case .publishKeepingPins(let descriptors, let isPinned):
-            return try publish(descriptors, isPinned: isPinned, keepsPins: true)
+            return try publish(descriptors, isPinned: isPinned)
         case .renew(let name, let id, let incarnation):
             return try renew(name, id, incarnation)
         case .setHome(let name, let home):
@@ -293,9 +293,25 @@ public struct Directory: Hashable, Sendable {
     /// Records what groups have committed in their own logs: which keys they own, and since which
     /// epoch. Stale entries are ignored. All groups that have exchanged keys must be given
     /// together, so that each key keeps exactly one owner.
-    private mutating func publish(
-        _ descriptors: [GroupDescriptor], isPinned: Bool, keepsPins: Bool
-    ) throws(Refusal) -> Bool {
+    private mutating func publish(_ descriptors: [GroupDescriptor], isPinned: Bool)
+        throws(Refusal) -> Bool
+    {
+        let changed = try recordRanges(of: descriptors, isPinned: isPinned)
+        for (name, source) in changed {
+            var group = try group(name)
+            // A pinned group stays pinned, and a new group gets its parent's leader preference.
+            if source.name == name, source.isPinned { group.isPinned = true }
+            group.home = source.home
+            table.put(group)
+        }
+        return !changed.isEmpty
+    }
+
+    /// Gives the groups their keys and epochs, and pins them by their borders alone. Returns the
+    /// changed groups, each with its former record, or with its parent's if it is new.
+    mutating func recordRanges(of descriptors: [GroupDescriptor], isPinned: Bool)
+        throws(Refusal) -> [(name: GroupName, source: GroupRecord)]
+    {
         // Keep a listed group if its epoch has risen, and an unlisted group if it has an id that
         // wasn't removed.
         let changed = descriptors.filter { descriptor in
@@ -304,7 +320,7 @@ public struct Directory: Hashable, Sendable {
             }
                 ?? !(descriptor.id.map { table.isRemoved($0) } ?? true)
         }
-        guard !changed.isEmpty else { return false }
+        guard !changed.isEmpty else { return [] }
         let names = changed.map(\.name).sorted()
         guard zip(names, names.dropFirst()).allSatisfy({ $0 != $1 }) else {
             throw Refusal(.badRequest, "a group is listed twice")
@@ -316,6 +332,7 @@ public struct Directory: Hashable, Sendable {
             KeyPart.joined(changed.compactMap(\.part), placement) == before
         else { throw Refusal(.conflict, "these groups don't own together what they owned before") }
         let (pinned, starts) = Directory.starts(of: old)
+        var sources: [(name: GroupName, source: GroupRecord)] = []
         for (index, descriptor) in changed.enumerated() {
             guard let part = descriptor.part else {
                 throw Refusal(.badRequest, "\(descriptor.name): part missing")
@@ -331,17 +348,17 @@ public struct Directory: Hashable, Sendable {
                 let parent = old.first { !($0.part?.isDisjoint(with: part) ?? true) } ?? first
                 try add(
                     descriptor, to: name, copies: parent.copies, index, isPinned: hasPinnedStart)
-                // Nodes of format 3 don't copy the parent's leader preference.
-                if keepsPins { _ = try perform(.setHome(descriptor.name, parent.home)) }
+                sources.append((descriptor.name, parent))
                 continue
             }
             precondition(group.epoch < descriptor.epoch, "the epoch of \(group.name) must rise")
             precondition(group.keyspace == name, "\(group.name) isn't in the keyspace \(name)")
+            sources.append((group.name, group))
             (group.part, group.epoch) = (part, descriptor.epoch)
-            group.isPinned = hasPinnedStart || keepsPins && group.isPinned
+            group.isPinned = hasPinnedStart
             table.put(group)
         }
-        return true
+        return sources
     }
 
     /// The sorted start positions of the groups' ranges: of the pinned groups, and of all groups.

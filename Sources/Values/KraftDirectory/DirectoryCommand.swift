@@ -23,13 +23,13 @@ public enum DirectoryCommand: Hashable, Sendable {
     case createGroup(GroupDescriptor, copies: Int)
     /// Removes a group, so that nodes may delete its replicas. Refused while the group owns keys.
     case removeGroup(GroupName, GroupID)
+    /// An old entry, which nothing proposes: see `Directory.replayPublication`.
+    case publish([GroupDescriptor], isPinned: Bool)
     /// Records the key ranges that groups have committed in their own logs. Stale entries have no
-    /// effect.
+    /// effect. A pinned group (one that placement must not merge away) stays pinned, whichever
+    /// borders it gets.
     ///
     /// - `isPinned`: an operator has chosen the new borders, so placement must not merge them away.
-    case publish([GroupDescriptor], isPinned: Bool)
-    /// Like `publish`, but a pinned group (one that placement must not merge away) stays pinned,
-    /// whichever borders it gets. Needs format 4.
     case publishKeepingPins([GroupDescriptor], isPinned: Bool)
     /// Records the new id of a group that was recreated, for example from its last surviving
     /// replica. The group keeps its keys.

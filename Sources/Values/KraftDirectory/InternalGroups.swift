@@ -10,9 +10,8 @@ extension GroupName {
     /// The keyspace that stores the access tokens.
     static let tokens: GroupName = legal("kraft")
 
-    /// The keyspace that is meant where none is named: in a request, in the report of a node of
-    /// format 3, or in a group's name. The directory's entries and released routes depend on this
-    /// name, so it must never change.
+    /// The keyspace that is meant where none is named: in a request, or in a group's name. The
+    /// directory's entries and released routes depend on this name, so it must never change.
     package static let defaultKeyspace: GroupName = legal("kv")  // released: in formats and routes
 
     /// The keyspace part of a group name such as `accounts.7` or `accounts.2.5`. Nil unless only

@@ -14,19 +14,6 @@ import Synchronization
 /// Reads and writes don't depend on the directory. While it has no leader, only plans and placement
 /// wait.
 package final class DirectoryAgent: Sendable {
-    /// A message for a node of an earlier release (format 3). Such nodes only understand their
-    /// server's HTTP requests.
-    package enum Message: Sendable {
-        case report([UInt8])
-        case order(Action.Order)
-        /// How many replicas somebody wants a group to have; nil cancels that.
-        case copies(GroupName, Int?)
-    }
-
-    /// Delivers a message to a node of format 3, and returns the answer.
-    package typealias Courier =
-        @Sendable (Message, _ deadline: ContinuousClock.Instant) async -> [UInt8]?
-
     private static let backoff: Backoff = Backoff(every: .milliseconds(20))
     private static let balancingTime: Nanoseconds = .seconds(60)
 
@@ -40,7 +27,6 @@ package final class DirectoryAgent: Sendable {
         var isCatchingUp: Bool = false
         /// Until when openings wait for a first table.
         var firstTableDeadline: ContinuousClock.Instant?
-        var courier: Courier?
         /// Since when each call of `lastingImbalance` has found one.
         var imbalancedSince: Instant?
         /// Whether some replica samples its keys.
@@ -106,8 +92,6 @@ package final class DirectoryAgent: Sendable {
             && now - (since ?? now) < DirectoryAgent.balancingTime
         return isBeingMended ? (0, 0) : found
     }
-
-    package func setCourier(_ courier: Courier?) { state.withLock { $0.courier = courier } }
 
     /// Handles another node's report, and returns the changes of the table that the sender lacks.
     /// Throws `notFound` if this node doesn't lead the directory.

@@ -130,7 +130,7 @@ struct DirectoryRound {
         let directory = DirectoryCalls(cluster: cluster, deadline: deadline)
         switch effect {
         case .report(let bytes):
-            let answer = await send(.report(bytes))
+            let answer: [UInt8]? = await send(.report(bytes), to: .directory)
             return withNodeAgent { $0.take(answer: answer) }
         case .readDirectory:
             let found = try? await directory.read()
@@ -150,8 +150,9 @@ struct DirectoryRound {
                 UnknownPeer(store: unknownPeer.store, address: unknownPeer.address))
         case .order(let orders):
             let end: Instant = kraft.agent.now + NodeAgent.orderLifetime
-            _ = await orders.mapAtOnce(limit: NodeAgent.ordersAtOnce) {
-                kraft.agent.now < end ? await send(.order($0)) : nil
+            _ = await orders.mapAtOnce(limit: NodeAgent.ordersAtOnce) { order -> Bool? in
+                guard kraft.agent.now < end else { return nil }
+                return await send(.order(Coded(order)), to: .holder(order.group))
             }
         case .found(let group, let keyspace, let voters):
             let open = kraft.agent.state.withLock { $0.placed[keyspace]?.open }
@@ -222,27 +223,16 @@ struct DirectoryRound {
     }
 
     /// Sends a report to the directory's leader, or an order to a node that has the order's group.
-    /// If only nodes of an earlier release can handle the message, the server's courier delivers it
-    /// over HTTP. Returns the answer to a report; nil if there is none.
-    private func send(_ message: DirectoryAgent.Message) async -> [UInt8]? {
-        let deadline = deadline
+    /// Returns nil if there is no answer.
+    private func send<Answer: Codable & Sendable>(_ call: ClusterCall, to addressee: Addressee)
+        async -> Answer?
+    {
         do throws(KraftError) {
-            switch message {
-            case .report(let bytes):
-                return try await cluster.attempt(.report(bytes), .directory, deadline) as [UInt8]
-            case .order(let order):
-                _ =
-                    try await cluster.attempt(.order(Coded(order)), .holder(order.group), deadline)
-                    as Bool
-                return nil
-            case .copies: preconditionFailure("no round sends this")
-            }
+            let answer: Answer = try await cluster.attempt(call, addressee, deadline)
+            return answer
         } catch {
-            guard error.code == .earlierRelease else {
-                note("a report or an order wasn't taken", error)
-                return nil
-            }
-            return await kraft.agent.state.withLock { $0.courier }?(message, deadline)
+            note("a report or an order wasn't taken", error)
+            return nil
         }
     }
 
@@ -270,14 +260,8 @@ struct DirectoryRound {
 
     private func register(_ keyspace: NewKeyspace) async throws(KraftError) {
         let goal = Goal.createKeyspace(keyspace)
-        let awaited: [NodeID]
-        do throws(KraftError) {
-            let call = ClusterCall.admit(Coded(goal), version: kraft.agent.table.version.rawValue)
-            awaited = try await cluster.attempt(call, .directory, deadline)
-        } catch {
-            guard error.code == .badRequest || error.code == .earlierRelease else { throw error }
-            return try await request(.begin(goal))
-        }
+        let call = ClusterCall.admit(Coded(goal), version: kraft.agent.table.version.rawValue)
+        let awaited: [NodeID] = try await cluster.attempt(call, .directory, deadline)
         // This node is among them only until its own report has arrived.
         let others: [NodeID] = awaited.contains(kraft.node) ? [] : awaited
         kraft.agent.state.withLock { $0.placed.note(others, awaitedBy: keyspace.name) }

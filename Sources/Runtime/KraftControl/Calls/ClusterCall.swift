@@ -163,8 +163,6 @@ extension KraftError.Code {
     /// The call had no effect here, and should be forwarded to another node. This code never leaves
     /// the module.
     static let misdirected = KraftError.Code(rawValue: "elsewhere")
-    /// The call had no effect. The only nodes that might answer it run an earlier release.
-    public static let earlierRelease = KraftError.Code(rawValue: "earlier_release")
 }
 
 extension KraftCluster {
@@ -238,7 +236,7 @@ extension KraftCluster {
             let error = call.isRead ? error.knownToHaveNoEffect : error
             // These two codes mean that no node has answered. All others are a node's own answer.
             guard error.code == .notFound || error.code == .unavailable else { throw error }
-            throw await unanswered(own, addressee)
+            throw unanswered(own, addressee)
         }
         switch try decode(reply, as: .reply) as ClusterAnswer {
         case .done(let bytes): return bytes
@@ -253,17 +251,13 @@ extension KraftCluster {
     /// The error if no node could answer.
     ///
     /// - `own`: why this node couldn't.
-    private func unanswered(_ own: KraftError, _ addressee: Addressee) async -> KraftError {
-        let earlier = await earlierNodes()
+    private func unanswered(_ own: KraftError, _ addressee: Addressee) -> KraftError {
         guard case .holder(let addressed) = addressee else {
-            let isEarlier = earlier.contains { addressee == .node($0) }
-            return KraftError(isEarlier ? .earlierRelease : .unavailable, own.message)
+            return KraftError(.unavailable, own.message)
         }
         let group = own.group ?? addressed
         let isKnown = own.code == .misdirected || mustExist(group)
-        return KraftError(
-            earlier.isEmpty ? isKnown ? .unavailable : .notFound : .earlierRelease, own.message,
-            group: group)
+        return KraftError(isKnown ? .unavailable : .notFound, own.message, group: group)
     }
 
     /// Whether a group has keys or is in the directory, as far as this node knows.
@@ -293,11 +287,6 @@ extension KraftCluster {
     package func awaitRemoval(of name: GroupName, until deadline: ContinuousClock.Instant) async {
         let end = min(deadline - KraftCluster.pause, Environment.now + kraft.extended(.seconds(2)))
         await KraftCluster.backoff.poll(until: end) { await !exists(name, end) }
-    }
-
-    /// The live nodes that run an earlier release, which doesn't understand these calls.
-    package func earlierNodes() async -> [NodeID] {
-        await kraft.peers().filter { $0.isAlive && !$0.hasLeft && $0.isEarlierRelease }.map(\.node)
     }
 
     /// Executes an order of the directory's leader. Throws `notFound` unless its groups are on this

@@ -101,12 +101,7 @@ struct DirectoryCalls {
         do throws(KraftError) { try await kraft.checkCollation(moving: owned, of: giver) } catch {
             if error.code == .conflict { throw error }
         }
-        // A merge removes the emptied group. Before format 4 the name of a removed group can't be
-        // used again, so the keys are only moved.
-        if part == nil, await kraft.format >= .withReusedNames {
-            return try await begin(.merge(giver, into: receiver))
-        }
-        let part = part ?? KeyPart(allOf: owned.placement)
+        guard let part else { return try await begin(.merge(giver, into: receiver)) }
         _ = try KeyMove.share(of: part, in: owned, giver)
         return try await begin(.move(part, from: giver, to: receiver))
     }
@@ -117,7 +112,6 @@ struct DirectoryCalls {
         let directory = try await read()
         try kraft.checkUnreserved(name, besides: keyspace)
         try await checkListed(replicas, directory.table)
-        try await kraft.require(.withCreationPlans, for: "creating a group")
         if directory.table.group(name) == nil, !directory.table.wasRemoved(name),
             await cluster.exists(name, deadline)
         {
@@ -194,7 +188,6 @@ struct DirectoryCalls {
             return directory
         }
         let failure = await cluster.search(for: missing, deadline)
-        if let failure, failure.code == .earlierRelease { throw failure }
         guard failure?.code != .notFound else {
             throw KraftError(.notFound, "there is no group \(missing)", group: missing)
         }

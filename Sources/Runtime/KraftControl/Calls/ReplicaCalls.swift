@@ -105,7 +105,7 @@ struct ReplicaCalls {
         // Nodes remember the removed group of this name, so the child needs a higher epoch than
         // that group had. Such a split goes through the directory.
         let mayBeReused: Bool = !isForced && claim.epoch < table.leastEpoch(for: child)
-        if table.wasRemoved(child) || mayBeReused, await kraft.format >= .withReusedNames {
+        if table.wasRemoved(child) || mayBeReused {
             guard !isForced else {
                 let reason = "name: a forced split can't reuse the name of a removed group"
                 throw KraftError(.conflict, reason, group: parent)

@@ -26,7 +26,7 @@ extension KraftCluster {
             return waiting(for: kraft.node)
         }
         let end: ContinuousClock.Instant = deadline - deadline.timeLeft / 2
-        let others: [NodeID] = isFinal ? [] : await currentNodes()
+        let others: [NodeID] = isFinal ? [] : await kraft.livingPeers()
         let answers: [ClusterPlan.Status?] = await others.mapAtOnce { node in
             do throws(KraftError) {
                 return try await self.attempt(.status(plan, isFinal: true), .node(node), end)

@@ -10,6 +10,8 @@ extension KraftClusterNode {
     func foundAtFirstUse<Machine: StateMachine & Sendable>(
         _ hosted: HostedKeyspace, _ options: GroupOptions, _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Int {
+        // Judged first, because a node hears of a directory only from the peers that it has met.
+        let delay: String? = await reasonToDelayFirstUse()
         guard await !cluster.hasDirectory() else { return 0 }
         let table: KeyspaceTable = hosted.table
         let proposal: FirstUseProposal = await firstUseProposal()
@@ -23,6 +25,9 @@ extension KraftClusterNode {
         case .notHere: return 0
         case .wait(let reason):
             throw KraftError(.unavailable, "\(table.name) can't begin yet: \(reason)")
+        }
+        if let delay, await !holdsGroups(of: table) {
+            throw KraftError(.unavailable, "\(table.name) can't begin yet: \(delay)")
         }
         if Machine.mayDeclarePartitionKey, try await !mayFoundOnDemand(table) { return 0 }
         hosted.dormancy?.noteReplica()

@@ -4,10 +4,27 @@ extension KraftClusterNode {
     /// run groups with these voters. A cluster that an operator has initialized is known to be new.
     func couldFoundUnnoticed(with voters: [NodeID]) async -> Bool {
         guard voters.contains(node), !configuration.awaitsInitialization else { return false }
+        let (met, areMajority) = await metNodes()
+        return !areMajority && 2 * voters.count(where: met.contains) > voters.count
+    }
+
+    /// Why this node must not found an on-demand keyspace yet; nil if it may. Until it has met a majority,
+    /// it can't know whether it has lost its data, or whether a directory creates the groups.
+    func reasonToDelayFirstUse() async -> String? {
+        if await awaitsInitialization { return "the cluster isn't initialized" }
+        let (met, areMajority) = await metNodes()
+        guard areMajority else { return "this node hasn't met a majority of the cluster" }
+        guard configuration.hasSeeds, met == [node], await host.adapters?.hasBegun() != true else {
+            return nil
+        }
+        return "this node hasn't reached its seeds"
+    }
+
+    /// The members that this node has met since its folder was new, including itself.
+    private func metNodes() async -> (nodes: [NodeID], areMajority: Bool) {
         let members: [PeerStatus] = await peers().filter { !$0.hasLeft }
         let met: [NodeID] = members.filter { $0.bootCount > 0 || $0.isAlive }.map(\.node) + [node]
-        return 2 * met.count <= members.count + 1
-            && 2 * voters.count(where: met.contains) > voters.count
+        return (met, 2 * met.count > members.count + 1)
     }
 
     /// Whether so few nodes answer that a majority could be creating a keyspace with another partition key.

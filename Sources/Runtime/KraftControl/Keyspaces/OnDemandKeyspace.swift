@@ -34,7 +34,7 @@ public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
     }
 
     /// Returns the keyspace. The first call in a cluster creates its groups, which takes about a
-    /// second and needs format 4.
+    /// second.
     ///
     /// - Throws: `unavailable` if the groups weren't created in time.
     public func get(timeout: Duration? = nil) async throws(KraftError) -> Keyspace<Schema> {
@@ -99,10 +99,8 @@ extension KraftClusterNode {
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
             if dormancy.isOver { return .done(()) }
-            // A node of format 3 would take the groups for those of its key-value store.
-            var reason = try await rejection(
-                toCreating: "the keyspace \(name)", of: wanted.format)?.message
-            if reason == nil, await cluster.hasDirectory() {
+            let reason: String?
+            if await cluster.hasDirectory() {
                 guard !agent.table.isReady(keyspace: wanted.name) else {
                     try host.table.learn(agent.table.claims(of: wanted.name))
                     return .done(())
@@ -110,7 +108,7 @@ extension KraftClusterNode {
                 agent.state.withLock { $0.placed.register(.keyspace(wanted), as: wanted.name) }
                 agent.hurry()
                 reason = host.table.foundingDelay ?? "the groups of \(name) haven't begun yet"
-            } else if reason == nil {
+            } else {
                 reason = await askToFound(host.table, until: deadline)
             }
             guard let reason else { return .done(()) }

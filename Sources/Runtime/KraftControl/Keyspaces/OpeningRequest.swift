@@ -46,8 +46,8 @@ struct OpeningRequest: Sendable {
             )
         }
         if case .own = kind { return }
-        // Programs of an earlier release (format 3) may already use the name of Kraft's own keyspace,
-        // so the name stays free on nodes without placement and without a gate.
+        // A folder may have a program's keyspace of this name, so the name stays free on nodes that
+        // need no tokens: those without placement and without a gate.
         if name == Keyspaces.ownName, configuration.placement != .manual || configuration.hasGate {
             throw KraftError(.badRequest, "the name \(name) is reserved")
         }

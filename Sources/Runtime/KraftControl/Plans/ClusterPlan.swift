@@ -96,9 +96,8 @@ public struct ClusterPlan: Sendable {
                 guard status.state == .running else { return .done(status) }
                 last = status
             } catch {
-                // The nodes that know the plan may be unreachable for a while. During an upgrade,
-                // that is reported as `earlierRelease`.
-                let mayPass = error.isSafeToRetry || error.code == .earlierRelease
+                // The nodes that know the plan may be unreachable for a while.
+                let mayPass = error.isSafeToRetry
                 // The plan has begun, so a call that waits for it can't claim to have had no effect.
                 let failure: KraftError = error.afterPartialEffect
                 guard mayPass, cluster.kraft.adapters != nil else { throw failure }

@@ -68,11 +68,8 @@ extension KraftCluster {
             guard let peer = peers.first(where: { $0.node == node }) else { throw .noMember(node) }
             if peer.hasLeft { return }
         }
-        guard await earlierNodes().isEmpty else {
-            throw KraftError(.earlierRelease, "nodes that aren't upgraded may have its groups")
-        }
         // Ask the leaving node first, because it knows all its groups.
-        let living = await [kraft.node] + currentNodes()
+        let living = await [kraft.node] + kraft.livingPeers()
         var seen = Set<String>()
         for other in living.filter({ $0 == node }) + living.filter({ $0 != node }) {
             do throws(KraftError) {
@@ -135,13 +132,6 @@ extension KraftCluster {
         do throws(KraftError) { try await kraft.leave(node, force: true) } catch {
             guard error.code == .notFound else { throw error }
         }
-    }
-
-    /// Removes this node from its groups, at the request of a node of an earlier release (format
-    /// 3). That node then removes this node from the cluster.
-    package func depart(timeout: Duration) async throws(KraftError) {
-        _ = try await ReplicaCalls(cluster: self, deadline: Environment.now + timeout).depart(
-            kraft.node)
     }
 }
 

@@ -80,7 +80,7 @@ extension KraftCluster {
     ) async -> (plans: [ClusterPlan.Status], failure: KraftError?) {
         let time = min(deadline(timeout).timeLeft, kraft.extended(KraftCluster.othersTimeout))
         let deadline = Environment.now + time
-        let lists = await ([kraft.node] + currentNodes()).mapAtOnce { node in
+        let lists = await ([kraft.node] + kraft.livingPeers()).mapAtOnce { node in
             (try? await attempt(.plans, .node(node), deadline)) ?? [ClusterPlan.Status]()
         }
         var plans = Array(lists.joined()) + (await schemaPlans())
@@ -94,20 +94,12 @@ extension KraftCluster {
                     try await attempt(.recordedPlans, .directory, Environment.now + time / 2)
                     as [ClusterPlan.Status]
             } catch {
-                // Earlier releases don't know the call. Their directory's leader has been asked.
                 let reason = "no replica of the directory can tell its plans now; try again"
                 let failure = KraftError(.unavailable, reason, group: .directory)
                 return (plans.merged, error.code == .unavailable ? failure : nil)
             }
         }
         return (plans.merged, nil)
-    }
-
-    /// The other live nodes that understand `ClusterCall`.
-    func currentNodes() async -> [NodeID] {
-        let earlier = await earlierNodes()
-        return await kraft.peers().filter { $0.isAlive && !$0.hasLeft }.map(\.node)
-            .filter { !earlier.contains($0) }
     }
 
     // MARK: On the node that knows
@@ -235,12 +227,7 @@ extension KraftCluster {
                     _ = try await attempt(call, .directory, end) as ClusterPlan.ID?
                 }
                 return true
-            } catch {
-                guard error.code == .earlierRelease,
-                    let courier = kraft.agent.state.withLock({ $0.courier })
-                else { return false }
-                return await courier(.copies(group, count), end) != nil
-            }
+            } catch { return false }
         }
     }
 }

@@ -32,9 +32,6 @@ extension AdapterControl {
         timeout: Duration
     ) async throws(KraftError) {
         try await changeKeys(of: name, timeout: timeout) { engine, request throws(KraftError) in
-            if part.placement.hashing == .wholeKeys {
-                try engine.require(.converted, for: "dividing keys that are hashed whole")
-            }
             if part.placement.partitionKey != nil {
                 try engine.require(.withPartitionKeys, for: "a partition key")
             }

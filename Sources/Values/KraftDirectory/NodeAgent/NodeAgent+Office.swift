@@ -180,9 +180,7 @@ extension NodeAgent {
             decided.commands = DirectoryEntries.missing(
                 in: directory, seen.members(scheduler.reports), scheduler.reports, seen.router,
                 copies: seen.foundingCopies)
-            return decided.commands.isEmpty
-                ? scheduler.next(directory, at: now, keepsPins: seen.format >= .withKeptPins)
-                : decided
+            return decided.commands.isEmpty ? scheduler.next(directory, at: now) : decided
         }
 
         /// See `NodeAgent.tableLease`. A node that hasn't reported may have its lease from an earlier leader.

@@ -106,13 +106,9 @@ extension NodeAgent.Observation {
         report.unknownPeers = members.compactMap { peer in
             peer.unknownPeer.map { .init(peer.node, store: $0.store, address: $0.address) }
         }
-        if format >= .withNodeProfiles {
-
-            report.profile = .init(
-                serves: [], http: contacts[node]?.http ?? "", datacenter: datacenter,
-                spareMemoryBytes: spareMemoryBytes,
-                spareDiskBytes: format >= .withSteadyFaults ? spareDiskBytes : nil)
-        }
+        report.profile = .init(
+            serves: [], http: contacts[node]?.http ?? "", datacenter: datacenter,
+            spareMemoryBytes: spareMemoryBytes, spareDiskBytes: spareDiskBytes)
         return report
     }
 

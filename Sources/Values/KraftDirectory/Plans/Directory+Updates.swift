@@ -13,12 +13,9 @@ extension Directory {
     /// The commands that publish the groups' changed key ranges and ids. A change of ranges is
     /// published only once all groups involved have reported it. While keys are in flight, one
     /// side's update is missing, and the table stays as it is.
-    ///
-    /// - `keepsPins`: false while some nodes may not know `DirectoryCommand.publishKeepingPins`.
-    public func updates(in reports: Reports, keepsPins: Bool = true) -> [DirectoryCommand] {
+    public func updates(in reports: Reports) -> [DirectoryCommand] {
         let names = NameSet(table.groups.map(\.name) + reports.groups.map(\.name))
-        return updates(
-            of: names.filter { lags(behind: $0, reports) }, in: reports, keepsPins: keepsPins)
+        return updates(of: names.filter { lags(behind: $0, reports) }, in: reports)
     }
 
     /// Whether the table may have to catch up with a group. If not, that stays so until the group's record
@@ -33,8 +30,7 @@ extension Directory {
     }
 
     /// - Parameter names: Ascending, and all for which `lags` holds.
-    func updates(of names: [GroupName], in reports: Reports, keepsPins: Bool) -> [DirectoryCommand]
-    {
+    func updates(of names: [GroupName], in reports: Reports) -> [DirectoryCommand] {
         let (records, reported) = (names.compactMap(table.group), names.compactMap(reports.group))
         var changes: [Change] = []
         var commands = renewals(of: reported) + foundings(of: records, in: reports)
@@ -63,7 +59,7 @@ extension Directory {
         for first in changes.indices where changes[first].known != nil && !isDone[first] {
             guard let set = Directory.relatedChanges(first, changes) else { continue }
             for position in set { isDone[position] = true }
-            commands.append(publication(of: set.map { changes[$0] }, keepsPins: keepsPins))
+            commands.append(publication(of: set.map { changes[$0] }))
             for index in set where index >= reportedCount {
                 precondition(changes[index].new.isEmpty, "only a group without keys may be removed")
                 commands.append(.removeGroup(changes[index].report.name, changes[index].report.id))
@@ -154,16 +150,13 @@ extension Directory {
 
     /// The command that publishes these changes. Borders that an operator has chosen are pinned, so
     /// that placement doesn't merge them away.
-    private func publication(of changes: [Change], keepsPins: Bool) -> DirectoryCommand {
+    private func publication(of changes: [Change]) -> DirectoryCommand {
         let descriptors = changes.map { change in
             GroupDescriptor(
                 change.report.name, id: change.report.id, incarnation: change.report.incarnation,
                 epoch: change.report.epoch, part: change.new)
         }
-        let isPinned = !isAutomatic(changes)
-        return keepsPins
-            ? .publishKeepingPins(descriptors, isPinned: isPinned)
-            : .publish(descriptors, isPinned: isPinned)
+        return .publishKeepingPins(descriptors, isPinned: !isAutomatic(changes))
     }
 
     /// Whether the new borders arose without an operator choosing them. Either a plan let the group

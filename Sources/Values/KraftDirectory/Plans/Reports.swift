@@ -102,7 +102,7 @@ public struct NodeReport: Hashable, Sendable {
     public var missing: [NodeID] = []
     /// Peers that the node refuses, because they use a member's id with a different data folder.
     public var unknownPeers: [UnknownPeer] = []
-    /// Further details, which nodes send from format 4 on.
+    /// Further details. Nil until the node has reported.
     public var profile: Profile?
     /// True for a placeholder that only records the silence of a node that hasn't reported.
     var isPresumed = false
@@ -157,8 +157,8 @@ public struct NodeReport: Hashable, Sendable {
 
     func holds(_ group: GroupName) -> Bool { held.contains(group) }
 
-    /// Whether the node has the state machine of a keyspace or single group. Nodes of format 3 have
-    /// only the key-value store.
+    /// Whether the node has the state machine of a keyspace or single group. A node without a
+    /// profile is presumed to have only the key-value store.
     func serves(_ name: GroupName) -> Bool {
         (profile?.served.contains(name) ?? (name == .defaultKeyspace))
             || name.isInternal

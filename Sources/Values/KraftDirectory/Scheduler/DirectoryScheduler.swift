@@ -221,11 +221,8 @@ public struct DirectoryScheduler: Sendable {
     /// - Parameters:
     ///   - directory: The current state of the directory.
     ///   - now: The current time.
-    ///   - keepsPins: False while some nodes may not know `DirectoryCommand.publishKeepingPins`.
     /// - Returns: The actions to execute.
-    public mutating func next(
-        _ directory: Directory, at now: Instant, keepsPins: Bool = true
-    ) -> Actions {
+    public mutating func next(_ directory: Directory, at now: Instant) -> Actions {
         openings.follow(table, to: directory.table, at: now)
         follow(directory.table)
         absences = []
@@ -251,7 +248,7 @@ public struct DirectoryScheduler: Sendable {
         backoff.expire(directory, at: now)
         var decided = Actions()
         lagging = NameSet(lagging.filter { directory.lags(behind: $0, reports) })
-        decided.commands = directory.updates(of: Array(lagging), in: reports, keepsPins: keepsPins)
+        decided.commands = directory.updates(of: Array(lagging), in: reports)
         if let change = table.tokenCopiesChange { decided.commands.append(change) }
         orderKeyTracking(at: now, &decided)
         advancePlans(directory, at: now, &decided)
