@@ -286,15 +286,11 @@ import Testing
         #expect(scene.step(plan).next == .order(.change("b", other)))
     }
 
-    @Test func `a group with a witness is split from format 5 on`() {
+    @Test func `a group with a witness is split`() {
         var scene = Scene()
         let plan = scene.begin(.split("a", at: nil, into: "c"))
         scene.change("a") { $0.members[2].kind = .witness }
         #expect(scene.step(plan).next == .order(.split("a", at: nil, into: "c")))
-        scene.reports.format = .withCreationPlans
-        #expect(
-            scene.step(plan).next
-                == .end(.failed("a can't be split before format 5: it has a witness on node 3")))
     }
 
     @Test func `a group that was recovered under another id gets its replicas back`() {

@@ -34,7 +34,7 @@ private func reports(_ kinds: [String] = ["voter", "voter", "voter"]) -> [NodeCo
     /// Whether the last node's lack is certain; nil if it lacks nothing.
     private func lack(_ reports: [NodeCondition]) -> Bool? {
         ReplicaSurvey(reports.reversed(), table: DirectoryTable())
-            .lack(hasDirectory: false, format: .newest)?.isCertain
+            .lack(hasDirectory: false)?.isCertain
     }
 
     @Test func `only the node whose replica doesn't work can be stopped`() {

@@ -123,7 +123,7 @@ import Testing
         }
     }
 
-    @Test func `settings are checked, need format 5, and keep their bytes without roles`() throws {
+    @Test func `settings are checked, and keep their bytes without roles`() throws {
         func bytes(_ settings: KeyspaceSettings) -> [UInt8] { encoded(settings) }
         #expect(bytes(KeyspaceSettings(copies: 2, isDividing: true)) == [1, 2, 0, 0, 0, 1, 1])
         let roles = KeyspaceSettings(copies: 3, witnesses: 2, readReplicas: ["us": 2, "*": 1])
@@ -134,7 +134,6 @@ import Testing
             #expect(
                 try decoded(KeyspaceSettings.self, bytes(settings))
                     == settings)
-            #expect(DirectoryCommand.setKeyspace("a", settings).format == .withReplicaRoles)
         }
         for wrong in [
             KeyspaceSettings(copies: 2, witnesses: 2), KeyspaceSettings(witnesses: -1),

@@ -83,7 +83,6 @@ public struct KraftCluster: Sendable {
     {
         guard limits != RebalanceLimits() else { return try await rebalance(timeout: timeout) }
         if let fault = limits.fault { throw KraftError(.badRequest, fault) }
-        try await kraft.require(.withRebalanceLimits, for: "a rebalancing with limits")
         return try await begin(.rebalance(Coded(limits.command)), .directory, timeout)
     }
 

@@ -97,10 +97,6 @@ struct DirectoryCalls {
             throw KraftError(
                 .conflict, "only groups of a keyspace give and take keys", group: giver)
         }
-        // If the giver has no readable rows here, the node that executes the plan refuses instead.
-        do throws(KraftError) { try await kraft.checkCollation(moving: owned, of: giver) } catch {
-            if error.code == .conflict { throw error }
-        }
         guard let part else { return try await begin(.merge(giver, into: receiver)) }
         _ = try KeyMove.share(of: part, in: owned, giver)
         return try await begin(.move(part, from: giver, to: receiver))
@@ -397,7 +393,7 @@ struct DirectoryCalls {
     func propose(requested command: DirectoryCommand) async throws(KraftError) {
         var command: DirectoryCommand = command
         if case .setKeyspace = command {
-            command = try await read().table.completing(command, in: kraft.format)
+            command = try await read().table.completing(command)
         }
         try await propose(command)
     }

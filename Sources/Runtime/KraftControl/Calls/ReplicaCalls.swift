@@ -110,7 +110,6 @@ struct ReplicaCalls {
                 let reason = "name: a forced split can't reuse the name of a removed group"
                 throw KraftError(.conflict, reason, group: parent)
             }
-            try await kraft.checkCollation(moving: part, of: parent)
             try await kraft.checkLinks(parting: part, of: parent, timeout: deadline.timeLeft)
             let goal = Goal.split(parent, at: part.borders[0], into: child)
             let begun: ClusterPlan.Begun = try await cluster.call(
@@ -188,8 +187,7 @@ struct ReplicaCalls {
                 id = try await earlierChange(change, name)
             }
             let members = ((try? await kraft.status(of: name.string)) ?? before).members
-            let hasOwnWitnesses: Bool =
-                await kraft.agent.table.wantedWitnesses(of: name, in: kraft.format) != nil
+            let hasOwnWitnesses: Bool = kraft.agent.table.wantedWitnesses(of: name) != nil
             let count = change.copies(after: members, countsWitnesses: !hasOwnWitnesses)
             // Tell the directory the number of replicas. Skip that only for a swap that agrees with
             // this node's table, because the table may be older than the last change.

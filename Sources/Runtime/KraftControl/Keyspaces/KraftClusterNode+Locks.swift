@@ -71,12 +71,6 @@ extension KraftClusterNode {
         let deadline: ContinuousClock.Instant = cluster.deadline(timeout)
         let keyspace: OnDemandKeyspace<LockTable> = try await lockKeyspace.open(on: host).value
             .get()
-        // A cluster that has just started raises its format within moments.
-        try await Backoff().retry(until: deadline) {
-            () async throws(KraftError) -> Backoff.Outcome<Void> in
-            try await rejection(toCreating: "a lock", of: .withCoordination)
-                .map { .retry(after: $0) } ?? .done(())
-        }
         let first: GroupName = try GroupName(checking: "\(LockTable.keyspace).1")
         // The groups wait for nodes that have opened the keyspace, and a node may miss a request.
         return try await Backoff().retry(until: deadline) {

@@ -37,14 +37,6 @@ extension KraftCluster {
             ClusterPlan.ID(.schema(subject, step: step)), kind: "schema", group: subject,
             step: "migrating")
         guard step > 0 else { return status.ended(.done) }
-        let isRelational: Bool =
-            kraft.keyspaces.host(named: subject.string)?.traits.isRelational
-            ?? (kraft.opened(subject)?.box.traits.isRelational == true)
-        if let rejection = await kraft.inspect({
-            $0.rejection(to: "a migration", of: .withMigrations(isRelational: isRelational))
-        }).flatMap(\.self) {
-            return status.running(0, waitsFor: "an upgrade: \(rejection.message)")
-        }
         let table: KeyspaceTable? = kraft.keyspaces.table(named: subject.string)
         await kraft.learnClaims(of: subject.string)
         let groups: [GroupName] =

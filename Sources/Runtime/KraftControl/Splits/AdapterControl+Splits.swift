@@ -35,9 +35,6 @@ extension AdapterControl {
             if part.placement.partitionKey != nil {
                 try engine.require(.withPartitionKeys, for: "a partition key")
             }
-            if part.placement.isFunction {
-                try engine.require(.withKeyFunctions, for: "a key function")
-            }
             engine.own(
                 part, request.slot, at: epoch, atLeast: least, token: request.token,
                 deadline: request.deadline, now: request.now)

@@ -106,7 +106,6 @@ extension KraftClusterNode {
             try SlicedMove.check(part, from: giver, to: receiver)
             try await checkReceiver(to, ofKeysFrom: from)
             try checkBorders(of: part, in: from)
-            try await checkCollation(moving: part, of: from)
             if part != giver.owned {
                 try await checkLinks(parting: part, of: from, timeout: deadline.timeLeft)
             }

@@ -38,9 +38,8 @@ extension KraftClusterNode {
     ///
     /// - Throws: `conflict` if the group isn't at that epoch, doesn't own the keys or would have
     ///   none left; if the child's name is in use; while the last split isn't over or the members
-    ///   are being changed; if the split would divide a partition, or could part keys that one call has used; before
-    ///   format 5 for groups with witnesses or learners; and before format 6 for ranges of a SQL
-    ///   key column with a collation. After a conflict nothing has changed.
+    ///   are being changed; or if the split would divide a partition, or could part keys that one
+    ///   call has used. After a conflict nothing has changed.
     public func split(
         _ name: String, off part: KeyPart, into child: String, at epoch: Epoch,
         timeout: Duration? = nil
@@ -58,7 +57,6 @@ extension KraftClusterNode {
         try checkUnreserved(child, besides: name)
         do throws(KraftError) {
             try checkBorders(of: part, in: name)
-            try await checkCollation(moving: part, of: name)
             if !isForced { try await checkLinks(parting: part, of: name, timeout: timeout) }
             try await adapter(of: name).changeKeys(
                 of: name, child: child, timeout: timeout ?? configuration.requestTimeout
@@ -91,24 +89,6 @@ extension KraftClusterNode {
             let owned = try await status(of: name.string).owned,
             let reason = links.rejection(toParting: part, of: owned)
         else { return }
-        throw KraftError(.conflict, reason, group: name)
-    }
-
-    /// Throws `conflict` if the cluster's format would select the part's rows by a collation, which
-    /// parts them from their keys. Ranges of hashes don't depend on a collation.
-    func checkCollation(moving part: KeyPart, of name: GroupName) async throws(KraftError) {
-        guard part.placement == .key, opened(name)?.box.traits.isRelational == true else { return }
-        let adapter: AdapterControl = try await adapter(of: name)
-        guard
-            let lag = await adapter.inspect({
-                $0.rejection(to: "a split or move of its keys", of: .withProgramVersions)
-            }) ?? nil,
-            let key = try await adapter.withMachine(
-                of: name, { $0.tables?.collatedKey() })
-        else { return }
-        let reason: String =
-            "the group would lose rows because of its key column \(key), so finish the upgrade "
-            + "first: \(lag.message)"
         throw KraftError(.conflict, reason, group: name)
     }
 

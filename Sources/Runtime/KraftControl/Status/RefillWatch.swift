@@ -43,8 +43,7 @@ final class RefillWatch: Sendable {
             let start: ContinuousClock.Instant = Environment.now
             // Only a node that has stopped can't make a survey.
             guard let survey = try? await cluster.survey() else { return }
-            var lack: ReplicaSurvey.Lack? = survey.lack(
-                hasDirectory: await cluster.hasDirectory(), format: await cluster.kraft.format)
+            var lack: ReplicaSurvey.Lack? = survey.lack(hasDirectory: await cluster.hasDirectory())
             // Small replicas may arrive between two surveys, so that none is ever seen on its way.
             let groupCount: Int = await cluster.kraft.inspect { $0.groupCount } ?? 0
             if lack?.isCertain == true || groupCount > mostGroups { idleSince = Environment.now }

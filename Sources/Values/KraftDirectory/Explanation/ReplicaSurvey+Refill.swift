@@ -14,10 +14,10 @@ extension ReplicaSurvey {
     }
 
     /// Nil if the node lacks nothing.
-    package func lack(hasDirectory: Bool, format: FormatVersion) -> Lack? {
+    package func lack(hasDirectory: Bool) -> Lack? {
         if isInMinority { return Lack(reason: "most nodes can't be reached", isCertain: true) }
         let waiting: [(name: String, need: Need)] = groups.compactMap { group in
-            need(of: group, format).map { (group.name, $0) }
+            need(of: group).map { (group.name, $0) }
         }
         if let first = waiting.first(where: { $0.need == .certain }) ?? waiting.first {
             let subject: String =
@@ -35,9 +35,9 @@ extension ReplicaSurvey {
 
     private enum Need { case certain, possible }
 
-    private func need(of group: Group, _ format: FormatVersion) -> Need? {
-        guard let leader = group.leader else { return need(ofLeaderless: group, format) }
-        let isShort: Bool = isShort(leader, format)
+    private func need(of group: Group) -> Need? {
+        guard let leader = group.leader else { return need(ofLeaderless: group) }
+        let isShort: Bool = isShort(leader)
         guard let member = leader.member(own.node) else { return isShort ? .possible : nil }
         let isReturning: Bool = leader.change?.returning.contains(own.node) ?? false
         let votes: Bool = leader.voterSets.allSatisfy { $0.contains(own.node) }
@@ -56,7 +56,7 @@ extension ReplicaSurvey {
 
     /// A group without a leader is waited for if it can get one, at least when absent nodes return.
     /// Otherwise a second failure would make the node ready, and let a roll-out cause a third.
-    private func need(ofLeaderless group: Group, _ format: FormatVersion) -> Need? {
+    private func need(ofLeaderless group: Group) -> Need? {
         let sound: [View] = group.views.filter { $0.group.state != .damaged && $0.group.last > 0 }
         guard let newest = sound.max(by: { $0.group.commit < $1.group.commit }) ?? group.views.first
         else { return nil }
@@ -65,7 +65,7 @@ extension ReplicaSurvey {
         if member?.votes == true, !isReturning, sound.contains(where: { $0.node == own.node }) {
             return nil
         }
-        guard member?.votes == true || isReturning || isShort(newest, format) else { return nil }
+        guard member?.votes == true || isReturning || isShort(newest) else { return nil }
         func mayElect(with states: [ReplicaState]) -> Bool {
             newest.isQuorum { voter in
                 reports[voter] == nil
@@ -78,11 +78,11 @@ extension ReplicaSurvey {
     }
 
     /// Whether a group has fewer voters than placement wants, and placement may choose this node.
-    private func isShort(_ view: View, _ format: FormatVersion) -> Bool {
+    private func isShort(_ view: View) -> Bool {
         guard let record = GroupName(view.group.name).flatMap(table.group),
             ![.maintenance, .leaving].contains(table.node(own.node)?.mode)
         else { return false }
-        let wanted: Int = record.copies + (table.wantedWitnesses(of: record.name, in: format) ?? 0)
+        let wanted: Int = record.copies + (table.wantedWitnesses(of: record.name) ?? 0)
         return view.voterSets.contains { $0.count < wanted }
     }
 }

@@ -16,7 +16,6 @@ struct LocalGroups: Sendable {
     private var nextSample: Instant = .zero
     /// What all reports and shortages depend on.
     private var absent: [NodeID] = []
-    private var format: FormatVersion?
 
     init(patrol: Patrol) { self.patrol = patrol }
 
@@ -46,9 +45,8 @@ struct LocalGroups: Sendable {
             nextSample = now + LocalGroups.sampleInterval
         }
         let silent: [NodeID] = seen.peers.filter { !$0.isAlive || $0.hasLeft }.map(\.node)
-        if silent != absent || seen.format != format { watchAll() }
+        if silent != absent { watchAll() }
         absent = silent
-        format = seen.format
         var node: NodeReport = seen.head
         node.profile?.served = inventory.served
         var hasStep: Bool = false
@@ -66,7 +64,7 @@ struct LocalGroups: Sendable {
                 entry.report = report
             }
             let shortage = Shortage(
-                of: group, absent: absent, table, seen.format,
+                of: group, absent: absent, table,
                 since: shortages[group.name]?.since ?? now)
             if let shortage { shortages.put(shortage) } else { shortages.remove(group.name) }
             if group.change != nil || group.splitOff != nil || group.handsOver != nil {

@@ -170,13 +170,12 @@ extension Shortage: Keyed {
 
     /// Nil unless this node leads the group, and the group has too few replicas on nodes that aren't `absent`.
     init?(
-        of group: GroupStatus, absent: [NodeID], _ table: DirectoryTable, _ format: FormatVersion,
-        since: Instant
+        of group: GroupStatus, absent: [NodeID], _ table: DirectoryTable, since: Instant
     ) {
         guard group.role == .leader, let wanted = table.group(group.name)?.copies else {
             return nil
         }
-        let countsWitnesses: Bool = table.wantedWitnesses(of: group.name, in: format) == nil
+        let countsWitnesses: Bool = table.wantedWitnesses(of: group.name) == nil
         let living: Int = group.replicas.count { replica in
             replica.kind.isCopy(countingWitnesses: countsWitnesses)
                 && !absent.contains(replica.node)

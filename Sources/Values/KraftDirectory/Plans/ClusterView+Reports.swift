@@ -85,8 +85,7 @@ extension ClusterView {
             group.barred = barred[served] ?? []
             if let keyspace = record.keyspace.flatMap(table.keyspace) {
                 group.settings = keyspace.settings
-                group.wantedWitnesses = record.wantedWitnesses(
-                    keyspace.settings, in: reports.format)
+                group.wantedWitnesses = record.wantedWitnesses(keyspace.settings)
             }
             // A group without a matching report stays busy, so that it gets no orders.
             group.isBusy = true
@@ -112,10 +111,7 @@ extension ClusterView {
                 group.isSmall = report.isSmall
                 group.isHotSpot = report.isHotSpot
                 group.load = report.load.limited
-                group.isDivisible =
-                    report.isDivisible && record.part != nil
-                    && (reports.format >= .withReplicaRoles
-                        || report.members.allSatisfy { $0.kind == .voter })
+                group.isDivisible = report.isDivisible && record.part != nil
             }
             groups.append(group)
             parts.append((record.part, !record.isDisposable, record.keyspace))

@@ -136,13 +136,6 @@ extension Directory {
             return .wait(.committing, for: "a majority to have the first state of \(new)")
         }
         if let reason = blockingReason(to: report) { return .wait(.planned, for: reason) }
-        if reports.format < .withReplicaRoles,
-            let other = report.members.first(where: { $0.kind != .voter })
-        {
-            return .fail(
-                "\(name) can't be split before format 5: it has a \(other.kind) on node \(other.node)"
-            )
-        }
         // The new group begins at the parent's next epoch, which must be above all epochs of a
         // removed group with the same name. So the parent may have to raise its epoch first.
         let least = table.leastEpoch(for: new)

@@ -141,7 +141,7 @@ public struct NodeReport: Hashable, Sendable {
         public var datacenter: String?
         /// See `ClusterView.Node`.
         var spareMemoryBytes: Int64?
-        /// How much more data fits on the node's disk. Sent from format 5 on.
+        /// How much more data fits on the node's disk.
         var spareDiskBytes: Int64?
 
         init(

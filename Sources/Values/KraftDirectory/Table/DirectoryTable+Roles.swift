@@ -22,15 +22,13 @@ extension DirectoryTable {
     }
 
     /// How many witnesses placement gives a group. Nil if it leaves them to the operator.
-    package func wantedWitnesses(of name: GroupName, in format: FormatVersion) -> Int? {
-        group(name)?.wantedWitnesses(settings(of: name), in: format)
+    package func wantedWitnesses(of name: GroupName) -> Int? {
+        group(name)?.wantedWitnesses(settings(of: name))
     }
 
     /// The command to propose for one that a program has asked for: see `KeyspaceSettings.replacing`.
-    package func completing(_ command: DirectoryCommand, in format: FormatVersion)
-        -> DirectoryCommand
-    {
-        guard case .setKeyspace(let name, let settings) = command, format >= .withReplicaRoles,
+    package func completing(_ command: DirectoryCommand) -> DirectoryCommand {
+        guard case .setKeyspace(let name, let settings) = command,
             let old = keyspace(name)?.settings
         else { return command }
         return .setKeyspace(name, settings.replacing(old))
@@ -38,7 +36,7 @@ extension DirectoryTable {
 
     /// How many of a group's members count as its copies; nil if the group wasn't reported.
     func copyCount(of name: GroupName, _ reports: Reports) -> Int? {
-        let countsWitnesses: Bool = wantedWitnesses(of: name, in: reports.format) == nil
+        let countsWitnesses: Bool = wantedWitnesses(of: name) == nil
         return reports.group(name)?.members.count {
             $0.kind.isCopy(countingWitnesses: countsWitnesses)
         }
@@ -46,9 +44,8 @@ extension DirectoryTable {
 }
 
 extension GroupRecord {
-    func wantedWitnesses(_ settings: KeyspaceSettings, in format: FormatVersion) -> Int? {
-        guard settings.placesWitnesses, format >= .withReplicaRoles, !isAnchored, !name.isInternal
-        else { return nil }
+    func wantedWitnesses(_ settings: KeyspaceSettings) -> Int? {
+        guard settings.placesWitnesses, !isAnchored, !name.isInternal else { return nil }
         // Witnesses must stay a minority, also in a group that has its own number of copies.
         return min(settings.witnesses ?? (copies == 2 ? 1 : 0), copies - 1)
     }

@@ -79,7 +79,7 @@ public struct KeyspaceSettings: Hashable, Sendable {
 
     package var readReplicaCount: Int { readReplicas?.values.reduce(0, +) ?? 0 }
 
-    /// Whether a setting of format 5 is set.
+    /// Whether the settings say anything about witnesses or read replicas.
     var hasRoles: Bool { witnesses != nil || readReplicas != nil }
     /// Whether the settings name any witness or read replica.
     package var asksForRoles: Bool { witnesses ?? 0 > 0 || readReplicaCount > 0 }
