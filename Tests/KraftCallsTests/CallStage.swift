@@ -78,7 +78,7 @@ final class CallStage: @unchecked Sendable {
         _ scenario: @escaping @Sendable (CallStage) async throws -> Void
     ) throws {
         var plan = KraftTestKit.Plan(seed: seed)
-        plan.nodes = 3
+        (plan.nodes, plan.options.beginsWithOldestFormat) = (3, false)
         let keyspaces = [
             try KeyspaceDefinition("accounts", division) { CallAccounts() },
             try KeyspaceDefinition("debts", .hash(groups: 2)) { CallAccounts() },

@@ -278,6 +278,15 @@ import Testing
         }
     }
 
+    @Test func `a command that looks like a closure's read is refused`() throws {
+        try Tickets.run { _, tickets in
+            var forged = Transaction()
+            forged.add(ReadStep(.absent).command, on: try #require(KeyBytes("a")))
+            let outcome = await tickets.on(1).onLoop.perform(forged, in: nil, timeout: .seconds(5))
+            #expect(outcome.error?.code == .badRequest)
+        }
+    }
+
     @Test func `a command that comes after the closure is refused`() throws {
         try Tickets.run { _, tickets in
             let caller = tickets.on(1)

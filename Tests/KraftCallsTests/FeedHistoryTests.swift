@@ -30,7 +30,8 @@ private func simulate<Value: Sendable>(
         @escaping @Sendable (SimulatedCluster, SimulatedKeyspace<Tallies>) async throws -> Value
 ) throws -> Value {
     let drawn = KraftTestKit.Plan(text: "\(seed) nodes=\(nodes)")
-    let plan = try #require(drawn)
+    var plan = try #require(drawn)
+    plan.options.beginsWithOldestFormat = false
     let cluster = SimulatedCluster(plan)
     let result: Result<Value, any Error>? = cluster.run(timeLimit: .seconds(600)) {
         try await body(cluster, try await cluster.keyspace("c", .range(borders: [])) { Tallies() })

@@ -3,8 +3,8 @@ import KraftMachines
 /// The state machine of locks: for each name a holder, and a queue of waiters.
 ///
 /// Holders and waiters have leases on the group's clock. Only commands act on a lease that has run
-/// out. So a transaction that locks the name to check a token holds up the next
-/// grant until it has ended.
+/// out. So a transaction that locks the name to check a token holds up the next grant
+/// until it has ended.
 ///
 /// A holder counts on its own monotonic clock, while the group's clock can jump forward: when another
 /// node leads, or when the wall clocks are set. So from one entry to the next, leases age by an eighth

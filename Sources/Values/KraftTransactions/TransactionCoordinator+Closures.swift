@@ -2,7 +2,8 @@ import KraftRouting
 
 /// The steps of a closure's transaction between its vote and its decision.
 extension TransactionCoordinator {
-    var isOfClosure: Bool { transaction.hasReads }
+    /// Whether the transaction ends with a `ReadStep`, so that its owner needs a `ReadCheck`.
+    package var isOfClosure: Bool { transaction.hasReads }
 
     /// Whether the attempt has all its locks, and the owner must call one of the four methods below. That is so
     /// after each vote on which all groups have said yes.

@@ -60,7 +60,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                     var load = load
                     return load.measureSlices()
                 }
-                try FormatVersion.newest.checkSlice(of: size, for: group.mark.name)
+                try Parcel.checkSlice(of: size, for: group.mark.name)
             }
         }
     }

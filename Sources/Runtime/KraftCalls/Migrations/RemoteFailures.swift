@@ -58,7 +58,7 @@ struct RemoteFailures {
     ) {
         let isFinished: Bool =
             survey.silent.isEmpty && !survey.groups.isEmpty
-            && survey.reports.values.allSatisfy { $0.unfinished?.isEmpty == true }
+            && survey.reports.values.allSatisfy { $0.unfinished.isEmpty }
             && survey.reports[node]?.steps.last.map { survey.nodes(lacking: $0) } == []
         guard subjects[subject] != nil else { return }
         subjects[subject]?.next =

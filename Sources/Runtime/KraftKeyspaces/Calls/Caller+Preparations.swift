@@ -57,8 +57,8 @@ extension Caller {
     // MARK: Sessions
 
     /// Gives the call a ticket (a session and a sequence number) from the group's session pool.
-    /// Returns true if the attempt can continue now. After false,
-    /// this method has arranged to resume or fail the call.
+    /// Returns true if the attempt can continue now. After false, this method has arranged to
+    /// resume or fail the call.
     func enterSession(_ call: GroupCall, _ contact: GroupContact) -> Bool {
         let now = network.now
         if let ticket = contact.sessions.take(at: now) {

@@ -92,6 +92,10 @@ final class TransactionRun: @unchecked Sendable {
             let outcome = rejection.map { Transaction.Outcome.failed($0) }
             return then(outcome ?? .committed(replies: []))
         }
+        guard readCheck != nil || !coordinator.isOfClosure else {
+            let reason: String = "a command begins with the bytes that mark Kraft's own steps"
+            return then(.failed(KraftError(.badRequest, reason)))
+        }
         deadline = caller.network.now + timeout
         self.keepsRetrying = keepsRetrying
         self.then = then
