@@ -33,8 +33,6 @@ public struct Transaction: Hashable, Sendable {
         /// Whether the command only checks something that never holds again once it has failed, such
         /// as a fencing token. Its key then needs no lock. Only the coordinator knows this.
         package var isFence: Bool = false
-        /// For a `ReadStep`, the encoded answer that the program has seen. Only the coordinator knows this.
-        package var seenAnswer: [UInt8]?
     }
 
     public package(set) var conditions: [Condition] = []

@@ -65,10 +65,10 @@ enum NodeMessage {
     struct ReadIndexRequest {
         var request: UInt64
         var group: GroupID
-        /// Since format 8: which replica asks, and the term in which it follows the receiver.
-        var follower: (replica: ReplicaID, term: Term)?
-        static let size = 1 + 16
-        static let followerSizeBytes: Int = 24
+        /// The replica that asks, and the term in which it follows the receiver.
+        var replica: ReplicaID
+        var term: Term
+        static let size: Int = 1 + 40
     }
 
     struct ReadIndexReply {
@@ -257,7 +257,9 @@ enum MessageTag: UInt8 {
     case append = 1
     case appendReply, heartbeat, heartbeatReply, vote, voteReply, timeoutNow, resigned, removed
     case beat = 16
-    case proposal, outcome, readIndexRequest, readIndexReply, transfer
+    case proposal, outcome
+    case readIndexReply = 20
+    case transfer
     case unknownReplica, invitation, roster, change, changeReply, inquiry, info, replicaBegun
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
@@ -529,16 +531,12 @@ enum WireMessage {
         case .outcome: return try readOutcome(from: &reader) { .outcome($0, reply: $1) }
         case .run, .plainRun: return .run(try .init(from: &reader, isPlain: tag == .plainRun))
         case .runOutcome: return .runOutcome(try .init(from: &reader))
-        case .readIndexRequest:
-            return .readIndexRequest(
-                .init(request: try reader.read(), group: GroupID(try reader.read())))
         case .followerRead:
             return .readIndexRequest(
                 .init(
                     request: try reader.read(), group: GroupID(try reader.read()),
-                    follower: (
-                        ReplicaID(added: try reader.readPosition()), Term(try reader.readNumber())
-                    )))
+                    replica: ReplicaID(added: try reader.readPosition()),
+                    term: Term(try reader.readNumber())))
         case .readIndexReply:
             return .readIndexReply(
                 .init(

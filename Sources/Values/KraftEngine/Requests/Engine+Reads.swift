@@ -163,10 +163,10 @@ extension Engine {
                 commit, request.group, links.peers[index].node,
                 links.peers[index].connection, request.request)
         }
-        if let (replica, term) = request.follower,
-            let advance = advanceForRead(slot, now: now),
+        if let advance = advanceForRead(slot, now: now),
             let commit = groups[slot].readIndex(
-                for: Replica(links.peers[index].node, replica), in: term, atLeast: advance,
+                for: Replica(links.peers[index].node, request.replica), in: request.term,
+                atLeast: advance,
                 effects: &raftEffects)
         {
             absorb(slot, now: now)
