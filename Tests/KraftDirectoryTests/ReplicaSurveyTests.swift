@@ -71,12 +71,10 @@ private func reports(_ kinds: [String] = ["voter", "voter", "voter"]) -> [NodeCo
     }
 
     @Test func `in doubt no node can be stopped`() {
-        var all = reports()
+        let all = reports()
         let survey = ReplicaSurvey(Array(all.dropFirst()), table: DirectoryTable())
         #expect(survey.doubt(aboutStopping: 1) == "node 1 runs, but doesn't answer")
         #expect(survey.costs(ofStopping: 2).map(\.reason) == ["no leader answers"])
-        for index in all.indices { all[index].changes = nil }
-        #expect(stoppable(all).isEmpty)
     }
 
     @Test func `a refill waits for a replacement's vote, and not for a read replica's`() {

@@ -50,10 +50,9 @@ import Testing
         var directory = Directory()
         for number in 0..<4_096 { directory.take(.foundKeyspace(try tenant(number), founders: [])) }
         let (new, table) = (try tenant(4_096), directory.table)
-        #expect(table.refusal(of: new, in: .init(6))?.message.contains("4096 keyspaces") == true)
-        #expect(table.refusal(of: new, in: .newest) == nil)
+        #expect(table.refusal(of: new) == nil)
         #expect(
-            table.refusal(of: new, in: .newest, commandSizeBytes: 20)?.message.contains(
+            table.refusal(of: new, commandSizeBytes: 20)?.message.contains(
                 "commandSizeBytes") == true)
         let command = DirectoryCommand.foundKeyspace(new, founders: [])
         for (entry, count) in [

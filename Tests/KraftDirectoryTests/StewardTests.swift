@@ -255,16 +255,12 @@ private struct ModelCluster {
             scheduler.take(NodeReport(leader, groups: []), groups, at: .zero)
         }
         report(1, names, 1)
-        var known: [GroupName: NodeID] = [:]
-        for second in 0..<3 {
-            _ = scheduler.next(Directory(), at: .zero + .seconds(UInt64(second)))
-            #expect(scheduler.leaders.hints.count == 1_000)
-            for hint in scheduler.leaders.hints { known[hint.group] = hint.leader }
-        }
-        #expect(known.count == names.count && known.values.allSatisfy { $0 == 1 })
+        var cursor: UInt64 = 0
+        let first = scheduler.intake.leaderLog.read(after: &cursor).hints
+        #expect(first.map(\.group) == names && first.allSatisfy { $0.leader == 1 })
         report(2, names[..<7], 2)
-        _ = scheduler.next(Directory(), at: .zero + .seconds(3))
-        #expect(scheduler.leaders.hints.count { $0.leader == 2 } == 7)
+        let next = scheduler.intake.leaderLog.read(after: &cursor).hints
+        #expect(next.map(\.leader) == Array(repeating: 2, count: 7))
     }
 
     @Test func `the report of a candidate that has died yields to that of the leader`() {

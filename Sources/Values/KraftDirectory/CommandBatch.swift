@@ -1,6 +1,6 @@
 import KraftBase
 
-/// Several commands in one entry of the directory's log, from format 7 on. Each is applied or refused by
+/// Several commands in one entry of the directory's log. Each is applied or refused by
 /// itself, and the entry's reply is that of the last.
 package struct CommandBatch: BinaryCodable {
     /// No `DirectoryCommand` or `TablePiece` begins with this byte.

@@ -7,7 +7,7 @@ extension Directory: StateMachine {
 
     public mutating func apply(
         _ command: DirectoryCommand, at context: ApplyContext
-    ) -> DirectoryReply { apply(command, keyspaceLimit: DirectoryLimits.earlierKeyspaces) }
+    ) -> DirectoryReply { apply(unbatched: command) }
 
     /// Accepts commands, batches of them, the steps of deletions, horizons, and the pieces of a lost directory's table.
     public static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
@@ -22,7 +22,7 @@ extension Directory: StateMachine {
             if let piece = TablePiece(entry: bytes) {
                 replies.append(apply(piece, bytes.dropFirst()))
             } else if let command = DirectoryCommand(entry: bytes) {
-                replies.append(apply(command, keyspaceLimit: DirectoryLimits.earlierKeyspaces))
+                replies.append(apply(unbatched: command))
             } else if let batch = CommandBatch(entry: bytes) {
                 replies.append(
                     batch.commands.reduce(DirectoryReply.done(at: table.version)) { apply($1) })

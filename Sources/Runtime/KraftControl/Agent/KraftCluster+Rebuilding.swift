@@ -18,7 +18,6 @@ extension KraftCluster {
     {
         try await kraft.waitUntilStarted()
         guard await hasDirectory() else { throw .noDirectory }
-        try await kraft.require(.withNodeHistories, for: "rebuilding the directory")
         // Calls on different nodes meet on the same one.
         let first: NodeID = await kraft.connectedPeers().reduce(kraft.node, min)
         return try await attempt(.rebuildDirectory(lost: lost), .node(first), deadline(timeout))

@@ -420,13 +420,10 @@ struct DirectoryCalls {
 
     /// Proposes the scheduler's commands in their order. A later round finds out which have had no effect.
     func propose(all commands: [DirectoryCommand]) async throws(KraftError) {
-        guard
-            let (format, sizeBytes) = await kraft.inspect({ ($0.format, $0.commandSizeLimitBytes) })
-        else { throw .notRunning() }
-        let entries: [[UInt8]] =
-            format >= .withReportedChanges
-            ? CommandBatch.entries(of: commands, sizeBytes: sizeBytes)
-            : commands.compactMap(ByteWriter.bytes(of:))
+        guard let sizeBytes = await kraft.inspect({ $0.commandSizeLimitBytes }) else {
+            throw .notRunning()
+        }
+        let entries: [[UInt8]] = CommandBatch.entries(of: commands, sizeBytes: sizeBytes)
         var failure: KraftError?
         for entry in entries where deadline.timeLeft > .zero {
             do throws(KraftError) { try await propose(entry: entry) } catch { failure = error }

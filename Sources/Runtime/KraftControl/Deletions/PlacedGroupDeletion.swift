@@ -30,10 +30,7 @@ extension KraftCluster {
         let answers: [ClusterPlan.Status?] = await others.mapAtOnce { node in
             do throws(KraftError) {
                 return try await self.attempt(.status(plan, isFinal: true), .node(node), end)
-            } catch {
-                // An earlier release doesn't know this kind of plan, but deletes its replica too.
-                return error.code == .badRequest ? nil : waiting(for: node)
-            }
+            } catch { return waiting(for: node) }
         }
         return answers.compactMap(\.self).first { $0.state == .running } ?? status.ended(.done)
     }

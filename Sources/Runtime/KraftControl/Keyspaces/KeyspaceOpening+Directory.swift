@@ -38,10 +38,10 @@ extension KeyspaceOpening {
     /// Throws if one of the directory's limits keeps the keyspace from being created.
     private func checkLimits() async throws(KraftError) {
         guard await kraft.cluster.hasDirectory(),
-            let (format, sizeBytes) = await kraft.inspect({ ($0.format, $0.commandSizeLimitBytes) })
+            let sizeBytes = await kraft.inspect({ $0.commandSizeLimitBytes })
         else { return }
         func refusal() -> Refusal? {
-            agent.table.refusal(of: wanted, in: format, commandSizeBytes: sizeBytes)
+            agent.table.refusal(of: wanted, commandSizeBytes: sizeBytes)
         }
         guard refusal() != nil else { return }
         // The keyspace may exist, or another may have been deleted.

@@ -114,7 +114,6 @@ extension KraftCluster {
         }
         try tenant.narrow(to: hosted.table.partitionKey)
         guard await hasDirectory() else { throw .noDirectory }
-        try await kraft.require(.withNodeHistories, for: "discarding a prefix")
         let (space, deadline) = (try GroupName(checking: keyspace), deadline(timeout))
         // The groups that this call has emptied.
         var emptied: [GroupID] = []

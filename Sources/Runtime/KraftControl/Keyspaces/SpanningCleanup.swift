@@ -30,7 +30,6 @@ struct SpanningCleanup: KeyOwners {
     }
 
     func clean(_ leftover: TransactionLeftover) async throws(KraftError) {
-        try await kraft.require(.withFootprints, for: "finishing a transaction on another node")
         for name in leftover.otherKeyspaces { _ = try GroupName(checking: name) }
         var cleaner = TransactionCleaner(leftover)
         var orders: ArraySlice<TransactionCleaner.Order> = cleaner.begin(self)[...]

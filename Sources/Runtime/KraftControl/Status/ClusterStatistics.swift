@@ -79,7 +79,7 @@ extension KraftCluster {
         try await kraft.waitUntilStarted()
         let deadline = deadline(
             (timeout ?? kraft.extended(.seconds(2))) + KraftCluster.samplingTime)
-        let asked: [NodeID] = await ([kraft.node] + currentNodes()).sorted()
+        let asked: [NodeID] = await ([kraft.node] + kraft.livingPeers()).sorted()
         let answers: [[ClusterStatistics.Group]?] = await asked.mapAtOnce { node in
             try? await attempt(.statistics, .node(node), deadline)
         }

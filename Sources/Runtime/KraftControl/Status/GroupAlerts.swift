@@ -100,16 +100,9 @@ final class GroupAlerts: Sendable {
         while !Task.isCancelled, kraft.adapters != nil {
             let next: ContinuousClock.Instant = Environment.now + GroupAlerts.interval
             let alerts: [GroupAlert] = nextMessage()
-            let format: FormatVersion = await kraft.format
-            // Earlier releases would count an alert that they don't know as a fault.
-            let sent: [GroupAlert] = alerts.filter {
-                format >= .withPartitionKeys || $0.code != Explanation.Code.noPartitionKey.rawValue
-            }
-            if format >= .withFootprints {
-                _ = await kraft.livingPeers().mapAtOnce { peer -> Bool? in
-                    try? await kraft.cluster.attempt(
-                        .alerts(sent, from: kraft.node), .node(peer), next) as Bool
-                }
+            _ = await kraft.livingPeers().mapAtOnce { peer -> Bool? in
+                try? await kraft.cluster.attempt(
+                    .alerts(alerts, from: kraft.node), .node(peer), next) as Bool
             }
             if alerts.isEmpty { return }
             try? await Environment.sleep(until: next)

@@ -107,7 +107,7 @@ extension KraftCluster {
     {
         try await kraft.waitUntilStarted()
         let deadline = Environment.now + kraft.extended(timeout)
-        let others = await currentNodes().mapAtOnce { node in
+        let others = await kraft.livingPeers().mapAtOnce { node in
             let answer = try? await attempt(.bulletin(scope), .node(node), deadline) as NodeBulletin
             return answer.map { (bulletin: $0, arrival: Environment.now) }
         }

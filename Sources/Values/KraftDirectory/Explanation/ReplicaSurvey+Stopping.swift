@@ -42,13 +42,7 @@ extension ReplicaSurvey {
                 working.append(view)
             }
         }
-        let candidates: [View] = [leader] + working + views.filter { $0.node == node }
-        guard let informed = candidates.first(where: \.reportsChanges) else {
-            return "its nodes run an earlier release, which doesn't say whether its voters change"
-        }
-        func isQuorum(_ views: [View]) -> Bool {
-            [leader, informed].allSatisfy { $0.isQuorum(views.map(\.node).contains) }
-        }
+        func isQuorum(_ views: [View]) -> Bool { leader.isQuorum(views.map(\.node).contains) }
         guard isQuorum(working) else {
             return (["no majority would remain"] + faults).joined(separator: "; ")
         }

@@ -9,8 +9,6 @@ package struct ReplicaSurvey {
         let node: NodeID
         let group: NodeCondition.Group
         let change: NodeCondition.Change?
-        /// False if the node's release doesn't report changes of members.
-        let reportsChanges: Bool
 
         /// Each set of voters of which the group needs a majority, now or when its change ends.
         var voterSets: [[NodeID]] {
@@ -60,9 +58,7 @@ package struct ReplicaSurvey {
             let changes = Dictionary(grouping: report.changes ?? [], by: \.group)
             for group in report.groups {
                 named[group.name, default: Group(name: group.name)].views.append(
-                    View(
-                        node: report.node, group: group, change: changes[group.name]?.first,
-                        reportsChanges: report.changes != nil))
+                    View(node: report.node, group: group, change: changes[group.name]?.first))
             }
         }
         groups = named.values.sorted { $0.name < $1.name }

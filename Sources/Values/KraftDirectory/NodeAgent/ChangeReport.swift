@@ -2,11 +2,11 @@ import KraftBase
 import KraftRouting
 import RaftCore
 
-/// A node's report from format 7 on: the entries of its `Inventory` that the directory's leader hasn't
+/// A node's report: the entries of its `Inventory` that the directory's leader hasn't
 /// acknowledged. See docs/decisions/0080-work-follows-change.md.
 struct ChangeReport: Equatable, Sendable {
-    /// The first byte. That of a `NodeUpdate` is 1.
-    static let layout: UInt8 = 2
+    /// The first byte.
+    private static let layout: UInt8 = 2
     static let entryLimit: Int = 8_192
 
     /// From the leader's last answer. 0 begins a session, with an empty inventory.

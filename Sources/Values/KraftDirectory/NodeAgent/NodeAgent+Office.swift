@@ -64,22 +64,7 @@ extension NodeAgent {
                 of: ClusterView(directory, scheduler.reports), policy: directory.table.policy)
         }
 
-        /// Records a whole report, and answers with the table's changes since `version` and with leader hints.
-        mutating func answer(
-            _ update: NodeUpdate, since version: Epoch, into writer: inout ByteWriter,
-            at now: Instant
-        ) {
-            let known: NameSet =
-                scheduler.reports.node(update.node.id)?.profile?.served ?? NameSet()
-            opened(update.node.profile?.served.filter { !known.contains($0) } ?? [])
-            contacts[update.node.id] = now
-            sessions[update.node.id] = nil
-            scheduler.take(update.node, update.groups, at: now)
-            directory.table.changes(since: version).encode(into: &writer)
-            scheduler.leaders.encode(into: &writer)
-        }
-
-        /// Records a report of changes, and answers likewise.
+        /// Records a report, and answers with the table's changes since `version` and with leader hints.
         mutating func answer(_ report: ChangeReport, since version: Epoch, at now: Instant) -> (
             ReportReceipt, LeaderHints
         ) {
@@ -172,9 +157,7 @@ extension NodeAgent {
             _ seen: Observation, ownVersion: Epoch, isHurried: Bool, at now: Instant
         ) -> DirectoryScheduler.Actions {
             reporters[seen.node] = (now, ownVersion)
-            scheduler.use(
-                seen.format,
-                leasedVersion: seen.format >= .withReportedChanges ? leasedVersion(at: now) : nil)
+            scheduler.note(leasedVersion: leasedVersion(at: now))
             scheduler.isHurried = isHurried
             var decided = DirectoryScheduler.Actions()
             decided.commands = DirectoryEntries.missing(

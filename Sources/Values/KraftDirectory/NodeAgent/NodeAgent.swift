@@ -205,27 +205,19 @@ package struct NodeAgent: Sendable {
         if local.record(seen, table, at: now) { pace.lastStep = now }
         local.watch(splitCandidates(in: seen).map(\.name))
         (isFetching, awaitsDeletions) = (false, false)
-        pace.sendsWholeReports = seen.format < .withReportedChanges
-        pace.beginRound(
-            activeCount: pace.sendsWholeReports
-                ? local.inventory.held.count : local.rates.loads.count, at: now)
+        pace.beginRound(activeCount: local.rates.loads.count, at: now)
         var history: NodeHistory = peers.observe(seen.peers, at: now)
         history.generation = table.generation
         history.loads = local.rates.loads
         var head: NodeReport = seen.head
+        head.history = history
         let leads: Bool = seen.ledDirectory.map { !table.supersedes($0.incarnation) } ?? false
-        if leads || seen.format >= .withNodeHistories { head.history = history }
         round = (seen, head, now)
         guard !leads else { return [.readDirectory] }
         office = nil
         var writer = ByteWriter()
         writer.write(needsWholeTable ? 0 : table.version.rawValue)
-        if seen.format >= .withReportedChanges {
-            local.sender.report(head).encode(into: &writer)
-        } else {
-            NodeUpdate(local.inventory.completing(head), Array(local.inventory.reports)).encode(
-                into: &writer)
-        }
+        local.sender.report(head).encode(into: &writer)
         return [.report(writer.bytes)]
     }
 
@@ -237,22 +229,14 @@ package struct NodeAgent: Sendable {
         var isCurrent = false
         answer?.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            if seen.format < .withReportedChanges {
-                guard let changes = try? DirectoryChanges(from: &reader) else { return }
+            guard let receipt = try? ReportReceipt(from: &reader) else { return }
+            let fetched = local.sender.acknowledge(receipt)
+            if hasMoreToReport { pace.lastStep = start }
+            if let changes = fetched?.changes.withUnsafeBytes({ DirectoryChanges(entry: $0) }) {
                 effects = apply(changes, at: start)
-                isCurrent = !needsWholeTable
-            } else if let receipt = try? ReportReceipt(from: &reader) {
-                let fetched = local.sender.acknowledge(receipt)
-                if hasMoreToReport { pace.lastStep = start }
-                if let changes = fetched?.changes.withUnsafeBytes({ DirectoryChanges(entry: $0) }) {
-                    effects = apply(changes, at: start)
-                    isCurrent = !needsWholeTable && fetched?.isCurrent == true
-                }
-                renewLease(from: isCurrent ? start : nil)
-            } else {
-                return
+                isCurrent = !needsWholeTable && fetched?.isCurrent == true
             }
-            // Earlier releases send neither leader hints nor the urgency flag.
+            renewLease(from: isCurrent ? start : nil)
             if let leaders = try? LeaderHints(from: &reader) { effects.append(.leaders(leaders)) }
             hasUrgentWork = (try? reader.read(UInt8.self)) == 1
             peers.learn((try? reader.readAbsences()) ?? [], at: start)
@@ -287,7 +271,7 @@ package struct NodeAgent: Sendable {
         guard let directory, !directory.table.awaitsRebuilding(incarnation: own.incarnation) else {
             // A leader whose followers have deleted their replicas for a rebuilt directory doesn't resign.
             let living: [NodeID] = seen.peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node)
-            let asks: Bool = directory == nil && seen.format >= .withNodeHistories
+            let asks: Bool = directory == nil
             return localEffects(seen, isCurrent: false) + (asks ? [.findRebuiltTable(living)] : [])
         }
         if office?.term != own.term
@@ -316,7 +300,7 @@ package struct NodeAgent: Sendable {
         directoryVoters = own.voters.sorted()
         peers.learn(office.scheduler.absences, at: now)
         (hasUrgentWork, needsWholeTable) = (office.scheduler.hasUrgentWork, false)
-        if seen.format >= .withReportedChanges { renewLease(from: start) }
+        renewLease(from: start)
         effects += decided.reasons.map(Effect.log)
         effects += localEffects(seen, isCurrent: true)
         for command in decided.commands where command.format <= seen.format {
@@ -333,9 +317,7 @@ package struct NodeAgent: Sendable {
         let repeated: [Action.Order] = self.office?.scheduler.takeRepeatedOrders(at: now) ?? []
         let orders: [Action.Order] = decided.orders + repeated
         if !orders.isEmpty { effects.append(.order(orders)) }
-        if !unheard.isEmpty, seen.format >= .withNodeHistories {
-            effects.append(.findRebuiltTable(unheard))
-        }
+        if !unheard.isEmpty { effects.append(.findRebuiltTable(unheard)) }
         return effects
     }
 
@@ -355,18 +337,15 @@ package struct NodeAgent: Sendable {
     /// - Throws: `badRequest` if the bytes aren't a report, `notFound` if this node doesn't lead
     ///   the directory.
     package mutating func answer(report: [UInt8], at now: Instant) throws(KraftError) -> [UInt8] {
-        let (version, changes, update): (UInt64?, ChangeReport?, NodeUpdate?) =
-            report.withUnsafeBytes { bytes in
-                var reader = ByteReader(bytes)
-                let version: UInt64? = try? reader.read(UInt64.self)
-                return bytes.dropFirst(8).first == ChangeReport.layout
-                    ? (version, try? ChangeReport(from: &reader), nil)
-                    : (version, nil, try? NodeUpdate(from: &reader))
-            }
-        guard let version, let generation = (changes?.head ?? update?.node)?.history.generation
-        else {
+        let (version, changes): (UInt64?, ChangeReport?) = report.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            let version: UInt64? = try? reader.read(UInt64.self)
+            return (version, try? ChangeReport(from: &reader))
+        }
+        guard let version, let changes else {
             throw KraftError(.badRequest, "body: not a node's report")
         }
+        let generation: UInt64 = changes.head.history.generation
         guard generation <= table.generation else {
             throw KraftError(.notFound, "the directory was rebuilt", group: .directory)
         }
@@ -377,13 +356,9 @@ package struct NodeAgent: Sendable {
         let (openingCount, stepCount) = (office.openingCount, office.scheduler.stepCount)
         let known = Epoch(generation < table.generation ? 0 : version)
         var writer = ByteWriter()
-        if let changes {
-            let (receipt, hints) = office.answer(changes, since: known, at: now)
-            receipt.encode(into: &writer)
-            hints.encode(into: &writer)
-        } else if let update {
-            office.answer(update, since: known, into: &writer, at: now)
-        }
+        let (receipt, hints) = office.answer(changes, since: known, at: now)
+        receipt.encode(into: &writer)
+        hints.encode(into: &writer)
         if office.openingCount != openingCount { pace.lastCreationStep = now }
         if office.scheduler.stepCount != stepCount { pace.lastStep = now }
         writer.write(flag: office.scheduler.hasUrgentWork)

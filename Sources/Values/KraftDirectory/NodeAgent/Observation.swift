@@ -126,7 +126,7 @@ extension NodeAgent.Observation {
             report.partitionKey = partitionKeys[group.name] ?? .undeclared
         }
         report.isSmall =
-            format >= .withReportedChanges && report.load.now <= Self.smallLoad
+            report.load.now <= Self.smallLoad
             && sizes[group.name].map { $0.byteCount <= Self.smallSizeBytes }
                 ?? (group.snapshot == nil && group.lastIndex <= Self.smallLog)
         guard let size = sizes[group.name] else { return report }

@@ -14,8 +14,6 @@ struct Pace: Sendable {
     var lastCreationStep: Instant?
     /// When it last saw a step of other work.
     var lastStep: Instant?
-    /// Before format 7, each report has all groups, and is too costly to follow each step.
-    var sendsWholeReports: Bool = false
     private var lastRound: Instant?
     private var extraSeconds: Int = 0
 
@@ -38,7 +36,7 @@ struct Pace: Sendable {
         }
         let shortest: Nanoseconds = min(
             pause(since: lastCreationStep, slowdown: 8, atLeast: 1),
-            pause(since: sendsWholeReports ? nil : lastStep, slowdown: 2, atLeast: 40))
+            pause(since: lastStep, slowdown: 2, atLeast: 40))
         return shortest < NodeAgent.tick ? shortest : nil
     }
 

@@ -108,7 +108,7 @@ extension Directory {
             let late = table.index.firstUnfounded(of: name)
             return late.map { .wait(.committing, for: "\($0) to have a leader") } ?? .done
         }
-        if let refusal = table.refusal(of: new, in: reports.format) {
+        if let refusal = table.refusal(of: new) {
             return .fail(refusal.message)
         }
         for node in table.nodes where node.mode != .left {
@@ -154,15 +154,11 @@ extension DirectoryTable {
     /// The limit that keeps a keyspace from being created; nil if there is none, or the keyspace exists.
     ///
     /// - Parameter commandSizeBytes: The limit for the entry that lists all its first groups.
-    package func refusal(
-        of new: NewKeyspace, in format: FormatVersion, commandSizeBytes: Int? = nil
-    ) -> Refusal? {
+    package func refusal(of new: NewKeyspace, commandSizeBytes: Int? = nil) -> Refusal? {
         guard keyspace(new.name) == nil else { return nil }
-        let limit: Int = DirectoryLimits.keyspaces(in: format)
+        let limit: Int = DirectoryLimits.keyspaces
         guard keyspaceCount < limit else {
-            return Refusal(
-                .conflict,
-                "the cluster has \(limit) keyspaces, which is the limit in format \(format)")
+            return Refusal(.conflict, "the cluster has \(limit) keyspaces, which is the limit")
         }
         guard let commandSizeBytes else { return nil }
         let founders: [NodeID] = nodes.prefix(new.record.settings.copies ?? policy.copies).map(\.id)

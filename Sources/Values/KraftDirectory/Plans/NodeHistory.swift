@@ -2,7 +2,7 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// The part of a node's report that describes the last minutes. Nodes send it from format 7 on.
+/// The part of a node's report that describes the last minutes.
 struct NodeHistory: Hashable, Sendable {
     /// That of the node's copy of the table.
     var generation: UInt64 = 0

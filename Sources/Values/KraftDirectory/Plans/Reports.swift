@@ -23,7 +23,6 @@ public struct Reports: Sendable {
     public init() {}
 
     public var groups: some Sequence<GroupReport> { groupTable }
-    var groupCount: Int { groupTable.count }
     public func node(_ id: NodeID) -> NodeReport? { nodeTable[id] }
     public func group(_ name: GroupName) -> GroupReport? { groupTable[name] }
 
@@ -219,7 +218,7 @@ public struct GroupReport: Hashable, Sendable {
     public var load = ClusterView.Load()
     /// Whether the group has enough keys to be split.
     public var isDivisible = true
-    /// Whether a migration is known to cost next to nothing: see `Workload`. Sent from format 7 on.
+    /// Whether a migration is known to cost next to nothing: see `Workload`.
     var isSmall: Bool = false
     /// What the group's machine declares, for a rebuilt directory. Sent from format 8 on.
     var partitionKey: PartitionKey = .undeclared

@@ -70,15 +70,7 @@ public struct DirectoryScheduler: Sendable {
     /// While this is set, placement runs at most once a tick, and whenever a migration, split or merge has ended.
     var isHurried: Bool = false
     private var lastPlacement: Instant?
-    /// Counts the calls of `next`, so that the leader hints cycle through all groups.
-    private var round: (number: Int, time: Instant) = (0, .zero)
     private var foundings = FoundingWaits()
-    /// The leader hints for nodes that send whole reports. Each call of `next` selects others.
-    public var leaders: LeaderHints {
-        LeaderHints(reports, round: round.number) {
-            intake.hasChangedLeader($0, before: round.time)
-        }
-    }
     /// The nodes that were silent at the last call of `next`.
     private(set) var absences: [Absence] = []
     /// What placement has found in its last run.
@@ -131,9 +123,8 @@ public struct DirectoryScheduler: Sendable {
 
     // MARK: Reports
 
-    /// Records the format that the cluster uses.
-    mutating func use(_ format: FormatVersion, leasedVersion: Epoch? = nil) {
-        intake.reports.format = format
+    /// Records the oldest version of the table that a node may still trust.
+    mutating func note(leasedVersion: Epoch?) {
         intake.reports.leasedVersion = leasedVersion
     }
 
@@ -234,7 +225,6 @@ public struct DirectoryScheduler: Sendable {
                 absences.append(Absence(node: node.id, silence: silence, isWitnessed: false))
             }
         }
-        round = (round.number + 1, now)
         for plan in deadlines.forgetEndedPlans(of: directory).compactMap(directory.plan) {
             if plan.outcome == .cancelled { postponeMerge(plan.goal, at: now) }
             if plan.goal.keyspace == nil, plan.outcome == .done { lastPlacement = nil }

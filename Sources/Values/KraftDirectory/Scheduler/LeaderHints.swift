@@ -14,25 +14,6 @@ public struct LeaderHints: Hashable, Sendable {
     public private(set) var hints: [Hint] = []
 
     init(_ hints: [Hint] = []) { self.hints = hints }
-
-    /// About how many unchanged hints each batch repeats, so that every node eventually learns all
-    /// leaders.
-    private static let repeated = 1_000
-
-    /// Selects the groups whose leader has changed recently, and a rotating share of the other
-    /// groups.
-    ///
-    /// - `round`: rises with each batch, and selects the share.
-    /// - `hasChangedLeader`: whether the group's leader has changed recently.
-    init(_ reports: Reports, round: Int, hasChangedLeader: (GroupName) -> Bool) {
-        let cycleLength = max(1, reports.groupCount / LeaderHints.repeated)
-        for (index, group) in reports.groups.enumerated() where !group.leader.isNone {
-            guard index % cycleLength == round % cycleLength || hasChangedLeader(group.name) else {
-                continue
-            }
-            hints.append(Hint(group: group.name, leader: group.leader))
-        }
-    }
 }
 
 extension LeaderHints: BinaryCodable {

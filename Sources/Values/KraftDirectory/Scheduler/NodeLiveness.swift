@@ -68,7 +68,7 @@ struct NodeLiveness: Sendable {
             if !isMissed { heardByOthers[node.id] = now }
             let last = max(heard[node.id] ?? began, heardByOthers[node.id] ?? began)
             var silence: Nanoseconds = now - last
-            if heard[node.id] == nil, reports.format >= .withNodeHistories {
+            if heard[node.id] == nil {
                 silence = max(
                     silence,
                     NodeLiveness.silence(

@@ -4,14 +4,9 @@ import RaftCore
 /// Turns what nodes say into the scheduler's `Reports`, and keeps what only a series of reports shows:
 /// each group's load, its changes of leader, and the speed of its migration.
 struct ReportIntake: Sendable {
-    /// For how long after a change of leader every set of leader hints includes the group.
-    private static let recentLeaderTime = Nanoseconds.seconds(10)
-
     var reports = Reports()
     private(set) var leaderLog = LeaderLog()
     private var loads: [GroupName: LoadHistory] = [:]  // ordered: looked up only
-    /// When each group's leader last changed, if this scheduler saw the change.
-    private var leaderSince: [GroupName: Instant] = [:]  // ordered: looked up only
     private var arrivals: [GroupName: Arrival] = [:]  // ordered: looked up only
     private var lastReports: [NodeID: Instant] = [:]  // ordered: looked up only
     /// For each node, the groups whose last report from it counts again with its next one, changed or not.
@@ -81,7 +76,6 @@ struct ReportIntake: Sendable {
             sizeBytes: group.sizeBytes, epoch: group.epoch, at: now, quietTime: quietTime)
         history.takeKeys(of: replicas)
         loads[group.name] = history
-        if let known, known.leader != group.leader { leaderSince[group.name] = now }
         if group.isChanging || group.isJoint {
             let count: UInt64 = group.arrival.count
             arrivals[group.name, default: Arrival(count, at: now)].record(count, at: now)
@@ -106,10 +100,6 @@ struct ReportIntake: Sendable {
 
     func bytesPerSecond(to group: GroupName) -> UInt64? { arrivals[group]?.bytesPerSecond }
 
-    func hasChangedLeader(_ group: GroupName, before now: Instant) -> Bool {
-        leaderSince[group].map { now - $0 < ReportIntake.recentLeaderTime } ?? false
-    }
-
     mutating func passLoad(of parent: GroupName, to child: GroupName) {
         if let history = loads[parent] { loads[child]?.inherit(from: history) }
     }
@@ -130,7 +120,6 @@ struct ReportIntake: Sendable {
         askRivals(of: group)
         leaderLog.record(.none, of: group)
         loads[group] = nil
-        leaderSince[group] = nil
         arrivals[group] = nil
     }
 }

@@ -404,8 +404,6 @@ public struct DirectoryChanges: Hashable, Sendable {
 public enum DirectoryLimits {
     public static let nodes = 1 << 14
     public static let keyspaces = 100_000
-    /// The limit for a command that is a log entry of its own, as all are before format 7.
-    static let earlierKeyspaces: Int = 4_096
     /// It leaves room for the numbers in the names of the keyspace's groups.
     package static let keyspaceNameBytes: Int = 96
     public static let groups = 1 << 20
@@ -420,8 +418,4 @@ public enum DirectoryLimits {
     public static let addressBytes = 256
     public static let datacenterBytes = 64
     public static let messageBytes = 1_024
-
-    package static func keyspaces(in format: FormatVersion) -> Int {
-        format >= .withReportedChanges ? keyspaces : earlierKeyspaces
-    }
 }
