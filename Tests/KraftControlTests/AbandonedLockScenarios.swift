@@ -90,11 +90,11 @@ import Testing
 }
 
 extension SimulatedCluster {
-    private static let division: KeyDivision = .range(borders: ["m"])
+    private static let routing: KeyspaceRouting = .range(borders: ["m"])
 
     fileprivate func open(_ name: String, on id: NodeID) async throws -> Keyspace<Balances> {
         let settings = KeyspaceSettings(copies: 1, isDividing: false)
-        return try await node(id).keyspace(name, Self.division, settings: settings, voters: [id]) {
+        return try await node(id).keyspace(name, Self.routing, settings: settings, voters: [id]) {
             Balances()
         }
     }
@@ -103,7 +103,7 @@ extension SimulatedCluster {
     fileprivate func abandonTransaction(isCommitted: Bool) async throws {
         var transaction = SpanningTransaction()
         for (name, key) in [("cash", "ada"), ("loans", "eve"), ("loans", "sam")] {
-            let definition = try KeyspaceDefinition(name, KeyspaceRouting(Self.division)) {
+            let definition = try KeyspaceDefinition(name, Self.routing) {
                 Balances()
             }
             let opened: LoopKeyspace = clientKeyspace(name, definition)

@@ -11,8 +11,7 @@ import Testing
     func `each node refuses an edited declaration, and then opens the earlier program`(
         opening: Opening, isPlaced: Bool
     ) throws {
-        try SimulatedCluster.runPlainly(nodes: 4, isPlaced: isPlaced, format: .withFootprints) {
-            cluster in
+        try SimulatedCluster.runPlainly(nodes: 4, isPlaced: isPlaced) { cluster in
             // Node 4 has never opened the keyspaces when it gets the edited programs.
             let early: [NodeID] = [1, 2, 3]
             try await cluster.open("old", Undeclared.self, opening, on: early).visit(["a/1"])
@@ -89,7 +88,7 @@ import Testing
     }
 
     @Test func `a keyspace without any description gets no declaration`() throws {
-        try SimulatedCluster.runPlainly(isPlaced: false, format: .withGroupRules) { cluster in
+        try SimulatedCluster.runPlainly(isPlaced: false) { cluster in
             try await cluster.open("old", Undeclared.self, on: cluster.nodes).visit(["a/1"])
             for process in cluster.allProcesses { process.removeDescriptions() }
             await cluster.restartAll()
@@ -98,17 +97,6 @@ import Testing
             }
             let old = try await cluster.open("old", Undeclared.self, on: cluster.nodes)
             #expect(try await old.propose("a/1") == 2)
-        }
-    }
-
-    @Test(arguments: [true, false])
-    func `a declared keyspace takes commands from format 8 on`(isPlaced: Bool) throws {
-        try SimulatedCluster.runPlainly(isPlaced: isPlaced, format: .withFootprints) { cluster in
-            let early = try await cluster.open("new", ByTenant.self, .hashes, on: cluster.nodes)
-            #expect(await errorCode { try await early.propose("a/1") } != nil)
-            await cluster.restartAll()
-            let new = try await cluster.open("new", ByTenant.self, .hashes, on: cluster.nodes)
-            #expect(try await new.propose("a/1") == 1)
         }
     }
 
@@ -196,7 +184,9 @@ extension SimulatedCluster {
             [self] id in
             do {
                 return .success(
-                    try await node(id).keyspace(name, division, copies: 3) { Visits<Declared>() })
+                    try await node(id).keyspace(name, KeyspaceRouting(division), copies: 3) {
+                        Visits<Declared>()
+                    })
             } catch { return .failure(error) }
         }
         return try results.map { try $0.get() }[0]

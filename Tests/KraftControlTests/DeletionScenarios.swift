@@ -6,11 +6,11 @@ import Testing
 @Suite struct DeletionScenarios {
     enum Way: CaseIterable { case delete, force, discard }
 
-    @Test(arguments: Way.allCases, [FormatVersion(7), .newest])
+    @Test(arguments: Way.allCases)
     func `a keyspace that is opened right after its deletion is empty, and keeps its writes`(
-        way: Way, format: FormatVersion
+        way: Way
     ) throws {
-        try SimulatedCluster.runPlainly(nodes: 4, format: format) { cluster in
+        try SimulatedCluster.runPlainly(nodes: 4) { cluster in
             for (deleter, opener): (NodeID, NodeID) in [(1, 1), (2, 4), (4, 3)] {
                 let old = try await cluster.openEverywhere(copies: 1)
                 _ = try await old[0].propose("a")
@@ -102,16 +102,6 @@ import Testing
             )
             #expect(await errorCode { try await tenant.propose("z", timeout: .seconds(1)) } != nil)
             try await cluster.node(2).deleteKeyspace("t", force: true).wait()
-        }
-    }
-
-    @Test func `in format 7, a deletion that a silent group refuses has sealed nothing`() throws {
-        try SimulatedCluster.runPlainly(nodes: 4, format: FormatVersion(7)) { cluster in
-            let tenant = try await cluster.divide(first: 1, second: 4)
-            cluster.crash(4)
-            #expect(
-                await errorCode { try await cluster.node(1).deleteKeyspace("t") } == .unavailable)
-            #expect(try await tenant.propose("a") == 1)
         }
     }
 

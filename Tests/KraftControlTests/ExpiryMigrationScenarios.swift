@@ -155,18 +155,4 @@ extension SimulatedCluster {
         let mark = try #require(Tickets<Named>.traits.expiryMark)
         #expect(Tickets<NamedInstead>.expiryFault(after: mark) == nil)
     }
-
-    @Test func `a cluster of format 7 writes no mark, which its earlier release couldn't read`()
-        throws
-    {
-        try SimulatedCluster.runPlainly(format: FormatVersion(7)) { cluster in
-            try await cluster.begin(with: Logins.self)
-            await cluster.sleep(for: .seconds(1))
-            #expect(await cluster.node(1).format == FormatVersion(7))
-            let marks = cluster.simulation.inspect(1) { engine, _ in
-                engine.slots.compactMap { engine.expiryMark(of: $0) }
-            }
-            #expect(marks == [])
-        }
-    }
 }

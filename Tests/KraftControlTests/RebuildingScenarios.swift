@@ -215,11 +215,11 @@ extension SimulatedCluster {
 
     /// Returns the first node's handle.
     fileprivate func openTenant(
-        _ division: KeyDivision = .range(borders: []), copies: Int = 3,
+        _ routing: KeyspaceRouting = .range(borders: []), copies: Int = 3,
         on nodes: [NodeID] = [4, 5, 6]
     ) async throws -> Keyspace<Tallies> {
         let opened: [Keyspace<Tallies>?] = await nodes.mapAtOnce { [self] in
-            try? await node($0).keyspace("t", division, copies: copies) {
+            try? await node($0).keyspace("t", routing, copies: copies) {
                 Tallies()
             }
         }

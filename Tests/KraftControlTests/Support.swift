@@ -18,12 +18,11 @@ extension SimulatedCluster {
     /// Runs a test with default settings, and without faults.
     static func runPlainly(
         nodes: Int = 3, in datacenters: [String] = ["a"], isPlaced: Bool = true,
-        cutOff: [NodeID] = [], format: FormatVersion = .newest, seed: UInt64 = 1,
+        cutOff: [NodeID] = [], seed: UInt64 = 1,
         _ test: @escaping Test
     ) throws {
         var plan = KraftTestKit.Plan(seed: seed)
         (plan.nodes, plan.options.datacenters) = (nodes, datacenters)
-        plan.options.firstFormat = format
         let cluster = SimulatedCluster(plan, isPlaced: isPlaced)
         if !cutOff.isEmpty { cluster.partition(cutOff) }
         let result: Result<Void, any Error>? = cluster.run { try await test(cluster) }

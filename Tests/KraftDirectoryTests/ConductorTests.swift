@@ -24,7 +24,7 @@ private struct Pair {
     var (leader, follower) = (NodeAgent(), NodeAgent())
     var now = Instant.zero
     var seen = NodeAgent.Observation(
-        node: 2, address: "host2:7001", datacenter: "east", format: .newest, hasRoom: true,
+        node: 2, address: "host2:7001", datacenter: "east", hasRoom: true,
         peers: [],
         groups: [])
 

@@ -222,7 +222,7 @@ extension Scene {
         scene.directory.take(command)
         scene.directory.take(.foundKeyspace(books(), founders: [[1], [2]]))
         scene.directory.take(.pin("a", anchors: 2))
-        #expect(command.format.rawValue == 4 && bytesOf(scene.directory).first == 2)
+        #expect(bytesOf(scene.directory).first == 2)
         #expect(valueOf(bytesOf(scene.directory)) == scene.directory)
     }
 

@@ -46,7 +46,7 @@ import Testing
         }
     }
 
-    @Test func `an entry of an earlier format keeps its limit of keyspaces`() throws {
+    @Test func `an entry that is no batch keeps its limit of keyspaces`() throws {
         var directory = Directory()
         for number in 0..<4_096 { directory.take(.foundKeyspace(try tenant(number), founders: [])) }
         let (new, table) = (try tenant(4_096), directory.table)

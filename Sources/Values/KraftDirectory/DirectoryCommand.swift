@@ -56,23 +56,6 @@ public enum DirectoryCommand: Hashable, Sendable {
     ///
     /// - `anchors`: if not 0, the group has this many replicas, and they move only if they must.
     case pin(GroupName, anchors: Int)
-
-    /// The format version that the cluster must have reached before this command is proposed.
-    public var format: FormatVersion {
-        switch self {
-        case .begin(let goal): goal.format
-        case .foundKeyspace(let keyspace, _): keyspace.format
-        case .createKeyspace(let keyspace, _, _) where keyspace.partitionKey.isDeclared:
-            .withPartitionKeys
-        case .setKeyspace(_, let settings) where settings.hasRoles: .withReplicaRoles
-        case .setPolicy(let policy) where policy.rebalanceLimits != nil: .withRebalanceLimits
-        case .publishKeepingPins, .setKeyspace, .endFounding, .removeKeyspace, .pin:
-            .withCreationPlans
-        // Nodes of format 3 would place the group's replicas on nodes that can't open the group.
-        case .createGroup(let group, _) where !group.name.isInternal: .withCreationPlans
-        default: FormatVersion(3)
-        }
-    }
 }
 
 /// The directory's answer to a command.

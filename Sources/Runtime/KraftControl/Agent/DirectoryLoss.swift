@@ -16,7 +16,7 @@ struct DirectoryTrace: Codable, Sendable {
     var incarnation: UInt64
     /// Nil unless the node has a replica that can vote, and whose rebuilding wasn't interrupted.
     var replica: Replica?
-    /// The directory's voters, as its leader last told them to this process. Nil from release 0.7.0.
+    /// The directory's voters, as its leader last told them to this process.
     var toldVoters: [NodeID]?
 }
 

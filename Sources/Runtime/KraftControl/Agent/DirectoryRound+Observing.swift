@@ -6,7 +6,7 @@ extension DirectoryRound {
     func observe(_ status: NodeStatus) async -> NodeAgent.Observation {
         var node = NodeAgent.Observation(
             node: status.node, address: kraft.address ?? "",
-            datacenter: kraft.configuration.datacenter, format: status.format,
+            datacenter: kraft.configuration.datacenter,
             hasRoom: status.disk == .sound && !status.isFenced,
             peers: status.peers, groups: [])
         kraft.agent.state.withLock { state in

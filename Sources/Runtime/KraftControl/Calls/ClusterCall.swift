@@ -30,38 +30,37 @@ enum ClusterCall: Codable, BinaryCodable {
     case policy
     /// The command of a `RebalanceLimits`.
     case rebalance(Coded<DirectoryCommand>)
-    /// Begins or advances a keyspace's deletion, and asks for its plan. Since format 8, like the next.
+    /// Begins or advances a keyspace's deletion, and asks for its plan.
     case deletion(Coded<DeletionCommand>)
     /// Asks which nodes keep a deleted keyspace's name from being used again.
     case holdouts(String)
-    /// Asks for a keyspace's creation, and for the nodes that it waits for. Nodes of release 0.7.0 and
-    /// before refuse it as `badRequest`. The version is that of the sender's table, which lacks the keyspace.
+    /// Asks for a keyspace's creation, and for the nodes that it waits for. The version is that of the
+    /// sender's table, which lacks the keyspace.
     case admit(Coded<Goal>, version: UInt64)
     /// Asks to list a keyspace if it has groups, but never to found it. The answer is whether it may exist.
     case adopt(Coded<Goal>)
 
     // For any replica of the directory.
     case recordedPlans
-    /// Asks for a keyspace's `SpanningCleanup.Listing`. Since format 7.
+    /// Asks for a keyspace's `SpanningCleanup.Listing`.
     case listing(String)
 
     // For a node that has the group.
     case order(Coded<Action.Order>)
-    /// - `force`: true or nil, because release 0.5.0 doesn't know the field.
+    /// - `force`: true or nil.
     case split(String, key: [UInt8]?, into: String?, force: Bool? = nil)
     case move(part: Coded<KeyPart>?, from: String, to: String)
     /// - `setsCopies`: placement is to keep the resulting number of replicas.
     case change(Coded<Action.Order>, setsCopies: Bool)
     case currentChange(String)
     case keyCount(String)
-    /// Whether the directory lists the group, or will. Since format 7.
+    /// Whether the directory lists the group, or will.
     case isPlaced(String)
-    /// Deletes some keys, and tells whether none is left. Since format 7.
+    /// Deletes some keys, and tells whether none is left.
     case discard(prefix: [UInt8], group: String, epoch: UInt64)
     /// Asks for the group's first key in an interval. Only for keyspaces with a partition key.
     case firstKey(Coded<KeyInterval>, group: String)
-    /// Fails if giving these keys away could part keys that one call has used. Nodes of release 0.7.0 and before
-    /// refuse it as `badRequest`.
+    /// Fails if giving these keys away could part keys that one call has used.
     case checkLinks(Coded<KeyPart>, group: String)
 
     // For the node that the plan's id leads to.
@@ -72,34 +71,34 @@ enum ClusterCall: Codable, BinaryCodable {
     // For each node.
     case plans
     case depart(NodeID)
-    /// Asks for a `SoleVoterMemory`. Nodes of release 0.7.0 and before refuse it, and the next.
+    /// Asks for a `SoleVoterMemory`.
     case soleVoter(NodeID, of: String, note: String)
     /// - `store`: the sender's data folder; nil if the group was removed.
     case noteSoleVoter(NodeID, of: String, store: UInt64?)
     case bulletin(NodeBulletin.Scope)
     case statistics
-    /// Asks for a `KeyspaceReport`. Nodes of release 0.5.0 and before refuse it as `badRequest`.
+    /// Asks for a `KeyspaceReport`.
     case describe(String)
-    /// Asks for an `ExistingGroup` for each name. Nodes of release 0.5.0 and before refuse it too.
+    /// Asks for an `ExistingGroup` for each name.
     case existing([String], adapter: String?)
     /// The sender has removed its replica of a second group of this name.
     case endDivision(String)
-    /// Passes a cleaner's command to the groups that own these keys. Since format 7.
+    /// Passes a cleaner's command to the groups that own these keys.
     case clean(Coded<TransactionCommand>, keys: [[UInt8]], keyspace: String, firstEpoch: UInt64)
-    /// The alerts about the groups that a node leads. Since format 7.
+    /// The alerts about the groups that a node leads.
     case alerts([GroupAlert], from: NodeID)
-    /// Asks for a `ReusedName` for each name that has one. Nodes of release 0.6.0 and before refuse it.
+    /// Asks for a `ReusedName` for each name that has one.
     case reusedNames([String], adapter: String?)
-    /// Asks for `RemovalConcerns`. Those nodes refuse it too.
+    /// Asks for `RemovalConcerns`.
     case removal(String, id: UInt64)
-    /// Asks whether each of these groups is open. Those nodes refuse it too.
+    /// Asks whether each of these groups is open.
     case areOpen([String])
-    /// Asks for a `DirectoryTrace`. Since format 7, like the next two.
+    /// Asks for a `DirectoryTrace`.
     case directoryTrace
     /// Asks for the node's copy of the directory's table: the next piece of its encoding, or none.
     case table(offset: Int)
     case rebuildDirectory(lost: [NodeID])
-    /// Asks for a keyspace's `FirstUseReport`. Since format 8.
+    /// Asks for a keyspace's `FirstUseReport`.
     case firstUse(String)
 
     enum Deletion: Codable {

@@ -244,7 +244,6 @@ struct DirectoryCalls {
     /// Throws if the directory would refuse a plan with this goal. Changes nothing.
     func check(_ goal: Goal) async throws(KraftError) {
         var directory = try await read()
-        try await kraft.require(DirectoryCommand.begin(goal).format, for: "this change")
         if let old = directory.plan(replacedBy: goal) { _ = directory.apply(.end(old, .cancelled)) }
         guard !directory.plans.contains(where: { $0.isRunning && $0.goal == goal }),
             case .refused(let refusal) = directory.apply(.begin(goal))
@@ -401,9 +400,7 @@ struct DirectoryCalls {
     /// Returns the version of the directory.
     @discardableResult
     func propose(_ command: DirectoryCommand) async throws(KraftError) -> Epoch {
-        _ = try await adapter()
-        try await kraft.require(command.format, for: "this change")
-        return try await propose(entry: ByteWriter.bytes(of: command) ?? [])
+        try await propose(entry: ByteWriter.bytes(of: command) ?? [])
     }
 
     @discardableResult

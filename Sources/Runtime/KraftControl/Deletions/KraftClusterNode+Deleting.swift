@@ -1,12 +1,5 @@
 import KraftDirectory
 
-/// The plan of a deletion that a call has begun.
-package struct BegunDeletion: Sendable {
-    let plan: ClusterPlan
-    /// Whether the table shows the deletion. The format may have risen since it began.
-    let isInTable: Bool
-}
-
 /// Deletes keyspaces. With a directory, a call only begins a plan and waits for it. So the deletion
 /// goes on whatever happens to the caller. See docs/decisions/0044-conductor.md.
 extension KraftClusterNode {
@@ -40,13 +33,7 @@ extension KraftClusterNode {
                 throw KraftError(.conflict, "\(name) isn't open on this node: open it, or force it")
             }
         }
-        let begun: BegunDeletion = try await beginDeletion(of: keyspace, isForced: force, deadline)
-        let plan: ClusterPlan = begun.plan
-        guard begun.isInTable else {
-            // An opening can't see this plan, so it should be over when the caller goes on.
-            try? await plan.wait(timeout: announcementTime)
-            return plan
-        }
+        let plan: ClusterPlan = try await beginDeletion(of: keyspace, isForced: force, deadline)
         let announced: ContinuousClock.Instant = Environment.now + announcementTime
         if force {
             try await awaitAnnouncement(of: keyspace, plan)
@@ -69,17 +56,15 @@ extension KraftClusterNode {
     /// meanwhile, unless the node has opened it too.
     public func discardKeyspace(_ name: String) async throws(KraftError) {
         let keyspace = try GroupName(checking: name)
-        guard let begun = try await beginDiscarding(name) else {
+        guard let plan = try await beginDiscarding(name) else {
             try await awaitDeletion(of: keyspace, nil, Environment.now + announcementTime)
             return
         }
-        guard !begun.isInTable else { return try await awaitAnnouncement(of: keyspace, begun.plan) }
-        // An opening can't see this plan. A node that has just died holds it up for some seconds.
-        try await begun.plan.wait(timeout: configuration.requestTimeout + announcementTime * 2)
+        try await awaitAnnouncement(of: keyspace, plan)
     }
 
     /// Like `discardKeyspace`, but doesn't wait for the plan. Returns nil if none is needed.
-    package func beginDiscarding(_ name: String) async throws(KraftError) -> BegunDeletion? {
+    package func beginDiscarding(_ name: String) async throws(KraftError) -> ClusterPlan? {
         let table = try KeyspaceTable(name, .hash(groups: 1))
         let keyspace = try GroupName(checking: name)
         guard await cluster.hasDirectory() else {
@@ -129,41 +114,10 @@ extension KraftClusterNode {
     private func beginDeletion(
         of name: GroupName, _ firstEpoch: Epoch? = nil, isForced: Bool,
         _ deadline: ContinuousClock.Instant
-    ) async throws(KraftError) -> BegunDeletion {
+    ) async throws(KraftError) -> ClusterPlan {
         try await waitUntilStarted()
-        guard await format < .withVisibleDeletions else {
-            let command = DeletionCommand.begin(name, firstEpoch: firstEpoch, isForced: isForced)
-            let plan: ClusterPlan = try await cluster.begin(
-                .deletion(Coded(command)), .directory, deadline.timeLeft)
-            return BegunDeletion(plan: plan, isInTable: true)
-        }
-        if !isForced, let keyspace = try await loopKeyspace(named: name) {
-            // The directory of these formats doesn't wait for a seal, so this call must send it first.
-            // No plan would finish a seal that fails midway.
-            let failures = await keyspace.table.claims.map(\.group).mapAtOnce {
-                await silence(of: $0, deadline)
-            }
-            for case let error? in failures { throw error }
-            try await keyspace.seal(deadline: deadline)
-        }
-        let plan: ClusterPlan = try await cluster.begin(
-            .begin(Coded(.deleteKeyspace(name))), .directory, deadline.timeLeft)
-        return BegunDeletion(plan: plan, isInTable: false)
-    }
-
-    /// The error for a group that exists, but can't answer a linearizable read.
-    private func silence(of group: GroupName, _ deadline: ContinuousClock.Instant) async
-        -> KraftError?
-    {
-        do throws(KraftError) {
-            _ = try await cluster.attempt(.keyCount(group.string), .holder(group), deadline) as Int?
-            return nil
-        } catch {
-            guard error.code != .notFound else { return nil }
-            return KraftError(
-                .unavailable, "nothing is deleted: \(error.message). Try again, or force it",
-                group: group)
-        }
+        let command = DeletionCommand.begin(name, firstEpoch: firstEpoch, isForced: isForced)
+        return try await cluster.begin(.deletion(Coded(command)), .directory, deadline.timeLeft)
     }
 
     private func awaitSeal(
@@ -250,7 +204,6 @@ extension DirectoryCalls {
 
     /// Whether a keyspace waits for nodes to open it, and can be deleted all the same.
     func isWaiting(keyspace: GroupName) async throws(KraftError) -> Bool {
-        guard await cluster.kraft.format >= .withVisibleDeletions else { return false }
         let office: NodeAgent.Office = try await office()
         return office.directory.isWaiting(keyspace: keyspace, office.scheduler.reports)
     }

@@ -12,9 +12,9 @@ public struct KeyspaceFamily<Machine: KeyedStateMachine & Sendable>: Sendable {
     let definition: FamilyDefinition
 
     /// Creates a keyspace unless it exists, and returns it once it serves. The other nodes open it by
-    /// themselves. Needs format 8.
+    /// themselves.
     ///
-    /// - Throws: `badRequest` for an illegal id; `unavailable` if the cluster doesn't use format 8 yet, or a
+    /// - Throws: `badRequest` for an illegal id; `unavailable` if a
     ///   deletion of this keyspace isn't over; `outcomeUnknown` if the keyspace doesn't serve in time. It may
     ///   still be created then, so repeat the call.
     @discardableResult

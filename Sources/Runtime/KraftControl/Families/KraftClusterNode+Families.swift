@@ -63,13 +63,10 @@ extension KraftClusterNode {
     func create(_ name: GroupName, in family: FamilyDefinition) async throws(KraftError)
         -> LoopKeyspace
     {
-        // A cluster that has just started raises its format within moments.
+        // A node that has just started may not have heard of the directory yet.
         try await Backoff().retry(until: cluster.deadline(nil)) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
-            guard await cluster.hasDirectory() else { return .retry(after: .noDirectory) }
-            guard !agent.table.offers(keyspace: name) else { return .done(()) }
-            return try await rejection(toCreating: "a keyspace of a family", of: .withFamilies)
-                .map { .retry(after: $0) } ?? .done(())
+            await cluster.hasDirectory() ? .done(()) : .retry(after: .noDirectory)
         }
         do throws(KraftError) {
             let deadline: ContinuousClock.Instant = cluster.deadline(nil)
@@ -157,11 +154,8 @@ extension KraftClusterNode {
         _ name: GroupName, in family: FamilyDefinition, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Bool {
         let call = ClusterCall.adopt(Coded(.createKeyspace(try family.wanted(name))))
-        do throws(KraftError) { return try await cluster.attempt(call, .directory, deadline) } catch
-        {
-            // The leader of an earlier release doesn't know the call.
-            return error.code != .badRequest || agent.table.isRebuilt
-        }
+        let mayExist: Bool? = try? await cluster.attempt(call, .directory, deadline) as Bool
+        return mayExist ?? true
     }
 
     // MARK: Following the table

@@ -75,7 +75,7 @@ extension KraftClusterNode {
         }
     }
 
-    /// Asks a node about any number of groups. Nil if it doesn't answer, or its release doesn't know the call.
+    /// Asks a node about any number of groups. Nil if it doesn't answer.
     func ask<Answer: Codable & Sendable>(
         _ peer: NodeID, about names: [GroupName], _ call: ([String]) -> ClusterCall
     ) async -> [Answer]? {

@@ -25,7 +25,7 @@ extension KraftClusterNode {
         guard !configuration.joins else {
             throw KraftError(.conflict, "this node is to join a cluster, so it can't found one")
         }
-        return node.begin()
+        return try await beginCluster(on: node)
     }
 
     /// Whether `createGroup` waits for `initializeCluster`.
@@ -43,7 +43,7 @@ extension KraftClusterNode {
             let node = try await host.startedAdapters(for: group)
             if await node.hasBegun() { return }
             if !configuration.awaitsInitialization, node.listensUntil <= Environment.now {
-                node.begin()
+                try await beginCluster(on: node)
                 return
             }
             try await pause(until: Environment.now + .milliseconds(20), group)
@@ -66,21 +66,16 @@ extension KraftClusterNode {
             })
     }
 
-    /// Why the cluster can't create the groups of a feature yet; nil if it can. These may be the
-    /// first groups of a lone node, which then founds its cluster as `createGroup` does.
-    func rejection(
-        toCreating feature: String, of format: FormatVersion
-    ) async throws(KraftError) -> KraftError? {
-        guard let node = host.adapters else { throw .notRunning() }
-        let isJoining: Bool = configuration.joins || configuration.hasSeeds
-        let isFounding: Bool =
-            await !awaitsInitialization && !isJoining && node.listensUntil <= Environment.now
-        guard let found = await inspect({ $0.rejection(to: feature, of: format) }) else {
-            throw .notRunning()
+    /// Founds the cluster, in the newest format. Returns false if it was founded already.
+    @discardableResult
+    private func beginCluster(on node: NodeAdapters) async throws(KraftError) -> Bool {
+        // The format comes first, because other tasks create groups as soon as the node has begun.
+        if !configuration.joins, !configuration.hasSeeds {
+            for adapter in node.all {
+                try await adapter.change { engine, _ in engine.foundCluster() }
+            }
         }
-        guard let rejection = found else { return nil }
-        if isFounding { try await node.shared.change { engine, _ in engine.foundCluster() } }
-        return rejection.with(code: .unavailable)
+        return node.begin()
     }
 
     private func pause(

@@ -67,19 +67,8 @@ extension KraftClusterNode {
     {
         let call = ClusterCall.soleVoter(node, of: name.string, note: noteName(of: name).string)
         do throws(KraftError) {
-            do throws(KraftError) {
-                return try await cluster.attempt(call, .node(peer), cluster.deadline(nil))
-            } catch {
-                guard error.code == .badRequest else { throw error }
-            }
-            // A node of release 0.7.0 tells only whether it has a group of this name.
-            _ =
-                try await cluster.attempt(
-                    .currentChange(name.string), .node(peer), cluster.deadline(nil))
-                as ClusterPlan.ID?
-            return SoleVoterMemory(replica: .shared)
+            return try await cluster.attempt(call, .node(peer), cluster.deadline(nil))
         } catch {
-            guard error.code != .notFound else { return SoleVoterMemory() }
             throw KraftError(
                 .unavailable,
                 "this node has lost a data folder, and node \(peer) must confirm that the group wasn't in it",

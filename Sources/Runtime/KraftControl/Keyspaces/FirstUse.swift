@@ -125,8 +125,3 @@ final class FirstUseAttempts: Sendable {
         attempts.withLock { $0 }.filter { $0.keyspace == keyspace }.map(\.voters)
     }
 }
-
-extension FormatVersion {
-    /// The first format in which nodes answer `ClusterCall.firstUse`.
-    static var withFirstUseReports: FormatVersion { FormatVersion(8) }
-}

@@ -7,7 +7,7 @@ package struct KeyspaceEvidence: Codable, BinaryCodable, Sendable {
     /// The nodes of which a majority takes part in creating the keyspace, and remembers that: the
     /// directory's voters, or without a directory the founders. Empty if the node doesn't know them.
     package var voters: [NodeID]
-    /// Whether the node has a copy of the directory's table without the keyspace. Nil from release 0.6.0.
+    /// Whether the node has a copy of the directory's table without the keyspace. Nil without a directory.
     package var isUnlisted: Bool?
 
     /// Whether the directory doesn't answer, and hadn't listed the keyspace when it last did.

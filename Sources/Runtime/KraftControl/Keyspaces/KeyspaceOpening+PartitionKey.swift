@@ -36,7 +36,6 @@ extension KeyspaceOpening {
         if created != nil || !holdsGroups {
             await storePartitionKey(keepsRouter: holdsGroups || !isPlaced)
         }
-        warnIfFormatLags()
     }
 
     /// The partition key by the descriptions of this node and the others. Nil if they don't know the keyspace.
@@ -63,7 +62,7 @@ extension KeyspaceOpening {
         // A damaged description proves nothing. The groups halt if their logs have another declaration.
         let isDamaged: Bool = await kraft.holdsGroups(of: table) && own.isUndescribed == false
         guard isDeclared, !isDamaged,
-            reports.contains(where: { $0.isUndescribed ?? ($0.firstGroupID != nil) })
+            reports.contains(where: { $0.isUndescribed == true })
         else { return nil }
         // A leader may have given these groups to a node that has never opened the keyspace.
         guard reports.count > (await kraft.peers().count { !$0.hasLeft }) else {
@@ -82,23 +81,6 @@ extension KeyspaceOpening {
         let declaration = KeyspaceDescription(only: table.partitionKey)
         let fits: Bool = keepsRouter && stored?.partitionKey == table.partitionKey
         if stored != declaration, !fits { await kraft.store(declaration, of: wanted.name) }
-    }
-
-    /// A keyspace with a partition key takes no commands before format 8. The opening doesn't fail for that,
-    /// because the other nodes may be started or upgraded only after this one is ready.
-    private func warnIfFormatLags() {
-        guard table.partitionKey.isDeclared else { return }
-        Environment.spawn { [kraft, name = table.name] in
-            guard await kraft.format < .withPartitionKeys else { return }
-            try? await Environment.sleep(for: kraft.configuration.requestTimeout)
-            do throws(KraftError) {
-                try await kraft.require(.withPartitionKeys, for: "a partition key")
-            } catch {
-                kraft.logger.warning(
-                    "the keyspace takes commands only when all nodes have run this release",
-                    metadata: ["keyspace": "\(name)", "reason": "\(error.message)"])
-            }
-        }
     }
 }
 

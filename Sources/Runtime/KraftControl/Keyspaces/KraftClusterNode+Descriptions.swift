@@ -86,7 +86,7 @@ extension KraftClusterNode {
             .deferring(to: reports, firstGroup: given.firstGroups[0])
         let table: KeyspaceTable = try found.table(insteadOf: given)
         if !isVouchedFor {
-            // Nodes of earlier releases tell only which keys their groups have.
+            // Nodes without a description tell only which keys their groups have.
             let claims: [Claim] = await claimsOfAllNodes(in: table)
             guard table.fits(claims) else { throw KeyspaceTable.otherBorders(table.name, nil) }
             if holders.isEmpty, !claims.isEmpty { found.voters = [] }
@@ -131,7 +131,7 @@ extension KraftClusterNode {
         }?.contains(true) ?? false
     }
 
-    /// What the other nodes know about a keyspace. Nodes of release 0.5.0 and before don't answer.
+    /// What the other nodes know about a keyspace.
     private func reports(on keyspace: GroupName) async -> [KeyspaceReport] {
         await reports(on: keyspace, from: await connectedPeers())
     }

@@ -56,8 +56,7 @@ extension KraftClusterNode {
         else { return FirstUseProposal(founders: founders, members: nil) }
         let mayAskAll: Bool? = await inspect { engine in
             // Just after a start, the directory's replica isn't open yet.
-            guard engine.slot(of: GroupName.directory) == nil, !engine.hasLeft else { return false }
-            return engine.format >= FormatVersion.withFirstUseReports
+            engine.slot(of: GroupName.directory) == nil && !engine.hasLeft
         }
         let members: [NodeID] = others.filter { !$0.hasLeft }.map(\.node) + [node]
         return FirstUseProposal(
@@ -69,10 +68,7 @@ extension KraftClusterNode {
         async throws(KraftError) -> [FirstUseReport]
     {
         let own: FirstUseReport = try await firstUseReport(on: keyspace)
-        let present: FormatVersion = await format
-        guard own.firstVoters == nil, present >= FormatVersion.withFirstUseReports else {
-            return [own]
-        }
+        guard own.firstVoters == nil else { return [own] }
         // The founders ask too: one of them may have left and joined again since the keyspace began.
         let living: [NodeID] = await livingPeers()
         let answers: [FirstUseReport?] = await living.mapAtOnce { peer -> FirstUseReport? in

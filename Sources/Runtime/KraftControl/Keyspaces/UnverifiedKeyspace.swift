@@ -1,8 +1,9 @@
 import Synchronization
 
-/// Guards a keyspace that has groups on this node but no description, as in a folder of release
-/// 0.5.0. Its program's arguments may have been edited since. So no group is created, and none
-/// records its first keys, until the groups have confirmed the arguments.
+/// Guards a keyspace that has groups on this node but no description. The description may be damaged,
+/// the folder may be older than descriptions, or leaders may have sent the groups before the first opening.
+/// The program's arguments may differ from those that the keyspace was created with. So no group is
+/// created, and none records its first keys, until the groups have confirmed the arguments.
 final class UnverifiedKeyspace: Sendable {
     /// Opens a group with these first voters.
     typealias Open = @Sendable (any ClusterHost, GroupName, [NodeID]) async -> KraftError?
@@ -102,7 +103,7 @@ final class UnverifiedKeyspace: Sendable {
         {
             throw KraftError(.unavailable, "\(silent) doesn't answer", group: silent)
         }
-        try await setDuplicatesAside(among: claims, on: kraft, until: deadline)
+        try await table.setDuplicatesAside(among: claims, on: kraft, until: deadline)
         try table.learn(claims)
         let owners: [GroupName] = table.claims.map(\.group)
         // A keyspace that was never used may lack groups, because a crash has interrupted its creation.
@@ -119,36 +120,6 @@ final class UnverifiedKeyspace: Sendable {
                 group: silent)
         }
         return owners.filter { !names.contains($0) }
-    }
-
-    /// Sets aside the groups for further borders. An extra group with more keys than the groups that it
-    /// overlaps is more likely the original, whose border the program has lost. It stays, so that the
-    /// program is refused.
-    private func setDuplicatesAside(
-        among claims: [Claim], on kraft: any ClusterHost, until deadline: ContinuousClock.Instant
-    ) async throws(KraftError) {
-        func keyCount(of group: GroupName) async throws(KraftError) -> Int {
-            try await kraft.cluster.attempt(.keyCount(group.string), .holder(group), deadline)
-                as Int? ?? 0
-        }
-        var duplicates: [GroupName] = []
-        for duplicate in table.duplicates(among: claims) {
-            let overlapped: [Claim] = claims.filter {
-                !table.isExtra($0) && !$0.part.isDisjoint(with: duplicate.part)
-            }
-            var others: Int = 0
-            for group in Set(overlapped.map(\.group)).sorted() {
-                others += try await keyCount(of: group)
-            }
-            guard try await keyCount(of: duplicate.group) <= others else { return }
-            duplicates.append(duplicate.group)
-        }
-        for group in duplicates where !table.setAside.contains(group) {
-            table.setAside.append(group)
-            kraft.logger.warning(
-                "the group is set aside with its records, because other groups have its keys too",
-                metadata: ["group": "\(group)"])
-        }
     }
 
     private func missingGroups(on kraft: any ClusterHost) async -> [GroupName] {

@@ -31,10 +31,7 @@ extension AdapterControl {
         _ part: KeyPart, by name: GroupName, at epoch: Epoch, atLeast least: Epoch = .first,
         timeout: Duration
     ) async throws(KraftError) {
-        try await changeKeys(of: name, timeout: timeout) { engine, request throws(KraftError) in
-            if part.placement.partitionKey != nil {
-                try engine.require(.withPartitionKeys, for: "a partition key")
-            }
+        try await changeKeys(of: name, timeout: timeout) { engine, request in
             engine.own(
                 part, request.slot, at: epoch, atLeast: least, token: request.token,
                 deadline: request.deadline, now: request.now)

@@ -16,7 +16,7 @@ package struct Protection: Hashable, Sendable {
 
     package init(tokens: Tokens, tls: String) { (self.tokens, self.tls) = (tokens, tls) }
 
-    /// Nil for a node that doesn't say, such as one of an earlier release.
+    /// Nil for a node that doesn't say, such as one without a server.
     package init?(info: String) {
         guard let tokens = info.part("auth").flatMap(Tokens.init), let tls = info.part("tls")
         else { return nil }

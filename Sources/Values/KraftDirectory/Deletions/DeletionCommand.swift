@@ -2,8 +2,7 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// An entry of the directory's log that begins or advances a `Deletion`, from format 8 on. It is no
-/// case of `DirectoryCommand`, because programs may switch over all of those.
+/// An entry of the directory's log that begins or advances a `Deletion`.
 ///
 /// Each step names its plan, so a step that arrives late has no effect on a later keyspace.
 package struct DeletionCommand: Hashable, Sendable {
@@ -163,11 +162,11 @@ extension Directory {
             try begin(goal)
         }
         let id: PlanID = running ?? PlanID(table.version.rawValue)
-        // A plan without a record was begun in an earlier format, and waits for no seal.
         var deletion: Deletion =
             old
             ?? Deletion(
-                keyspace: name, plan: id, stage: running == nil ? .sealing : .forced,
+                keyspace: name, plan: id,
+                stage: running == nil ? .sealing : UnrecordedDeletion.stage,
                 began: table.version)
         deletion.plan = id
         if isForced, deletion.stage == .sealing { deletion.stage = .forced }

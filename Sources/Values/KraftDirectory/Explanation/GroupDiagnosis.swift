@@ -81,7 +81,7 @@ package struct GroupDiagnosis: Sendable {
             return
         }
         // Trust the reported leader unless it is down. The leader's own report may be missing,
-        // because its node omitted the group or runs a release that can't answer.
+        // because its node omitted the group or didn't answer in time.
         if !down.contains(group.leader) { leader = group.leader }
         judgeQuorum(group, isFromLeader: reporter == group.leader, cluster)
         judgeStates(group)

@@ -119,9 +119,9 @@ package struct NodeCondition: Codable, Sendable {
     package var peers: [Peer]
     package var problems: [Problem] = []
     @PackedGroups package var groups: [Group] = []
-    /// Nil from a release that doesn't report them.
+    /// The groups whose members are changing.
     package var changes: [Change]?
-    /// Likewise. They are apart from `problems`, where earlier releases would take a warning for a fault.
+    /// They are apart from `problems`, because a finding may be only a warning.
     package var findings: [Finding]?
 
     /// Adds `delay` to the peers' silences, so that they can be compared with a report that was

@@ -303,7 +303,7 @@ package struct NodeAgent: Sendable {
         renewLease(from: start)
         effects += decided.reasons.map(Effect.log)
         effects += localEffects(seen, isCurrent: true)
-        for command in decided.commands where command.format <= seen.format {
+        for command in decided.commands {
             if case .end(let id, .done) = command, case .leave(let node)? = directory.plan(id)?.goal
             {
                 effects.append(.expel(node, then: command))

@@ -11,7 +11,6 @@ extension NodeAgent {
         /// The address of the node's peer port; empty if unknown.
         package var address: String
         package var datacenter: String?
-        package var format: FormatVersion
         /// Whether the node's disk can take more replicas.
         package var hasRoom: Bool
         package var spareMemoryBytes: Int64?
@@ -42,11 +41,11 @@ extension NodeAgent {
         package var foundingCopies: Int?
 
         package init(
-            node: NodeID, address: String, datacenter: String?, format: FormatVersion,
-            hasRoom: Bool, peers: [PeerStatus], groups: [GroupStatus]
+            node: NodeID, address: String, datacenter: String?, hasRoom: Bool, peers: [PeerStatus],
+            groups: [GroupStatus]
         ) {
             (self.node, self.address, self.datacenter) = (node, address, datacenter)
-            (self.format, self.hasRoom, self.peers, self.groups) = (format, hasRoom, peers, groups)
+            (self.hasRoom, self.peers, self.groups) = (hasRoom, peers, groups)
         }
     }
 
@@ -122,9 +121,7 @@ extension NodeAgent.Observation {
             groups.first { $0.id == handOver.to }?.name ?? group.name
         }
         report.load.now = UInt64(writes)
-        if format >= .withPartitionKeys {
-            report.partitionKey = partitionKeys[group.name] ?? .undeclared
-        }
+        report.partitionKey = partitionKeys[group.name] ?? .undeclared
         report.isSmall =
             report.load.now <= Self.smallLoad
             && sizes[group.name].map { $0.byteCount <= Self.smallSizeBytes }

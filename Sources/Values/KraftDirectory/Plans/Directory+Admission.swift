@@ -35,8 +35,8 @@ extension Directory {
         case awaiting([NodeID])
     }
 
-    /// A plan may wait for nodes all the same: one that has opened its keyspace may restart, and earlier
-    /// releases begin plans without asking. The scheduler cancels those that exceed this number.
+    /// A plan may wait for nodes all the same: one that has opened its keyspace may restart. The
+    /// scheduler cancels those that exceed this number.
     static let waitingPlanLimit: Int = 64
 
     package func admission(of new: NewKeyspace, _ reports: Reports) -> Admission {

@@ -69,15 +69,6 @@ public enum Goal: Hashable, Sendable {
     /// The keyspace is gone, with all its data.
     case deleteKeyspace(GroupName)
 
-    /// The format that the cluster must have before such a plan begins.
-    public var format: FormatVersion {
-        switch self {
-        case .create, .deleteKeyspace: .withCreationPlans
-        case .createKeyspace(let keyspace): keyspace.format
-        default: FormatVersion(3)
-        }
-    }
-
     /// What such a plan is called, in the HTTP API too.
     public enum Kind: String, CaseIterable, Sendable {
         case split, merge, move, migrate, replication, leave, maintenance, rebalance, create

@@ -14,8 +14,7 @@ public struct NodeUpdate: Hashable, Sendable {
     }
 }
 
-/// Fields that later formats have added follow at the end, and are left out while they are empty,
-/// so that nodes of earlier releases can still read the update.
+/// The fields at the end are left out while they are empty.
 extension NodeUpdate: BinaryCodable {
     private static let format: UInt8 = 1
 
@@ -25,7 +24,6 @@ extension NodeUpdate: BinaryCodable {
         writer.write(flag: node.hasRoom)
         writer.write(list: node.groups) { $0.write($1) }
         writer.write(list: groups) { $1.encode(into: &$0) }
-        // Nodes of format 3 accept further bytes only if the list of missing peers isn't empty.
         guard node.saysMore else { return }
         writer.write(list: node.missing) { $0.write($1) }
         writer.write(list: node.unknownPeers) { $1.encode(into: &$0) }
@@ -119,7 +117,6 @@ extension GroupReport {
         writer.write(compact: UInt64(leader.rawValue))
         writer.write(list: members) { $1.encode(into: &$0) }
         for flag in [isChanging, isJoint, isSplitting] { writer.write(flag: flag) }
-        // Releases without machines on disk refuse the second bit.
         let traits: UInt8 = (isDivisible ? 1 : 0) | (isOnDisk ? 2 : 0) | (isSmall ? 4 : 0)
         writer.write(traits | (partitionKey.isDeclared ? 8 : 0))
         if partitionKey.isDeclared { writer.write(compact: partitionKey.code) }

@@ -17,9 +17,6 @@ public struct Reports: Sendable {
     /// The version of each node's table when it last reported to this leader.
     var tableVersions: [NodeID: Epoch] = [:]  // ordered: looked up only
 
-    /// The format that the cluster uses.
-    package var format: FormatVersion = .newest
-
     public init() {}
 
     public var groups: some Sequence<GroupReport> { groupTable }
@@ -220,7 +217,7 @@ public struct GroupReport: Hashable, Sendable {
     public var isDivisible = true
     /// Whether a migration is known to cost next to nothing: see `Workload`.
     var isSmall: Bool = false
-    /// What the group's machine declares, for a rebuilt directory. Sent from format 8 on.
+    /// What the group's machine declares, for a rebuilt directory.
     var partitionKey: PartitionKey = .undeclared
     // The scheduler fills in the following fields. Nodes don't send them.
     var peakSizeBytes: UInt64 = 0

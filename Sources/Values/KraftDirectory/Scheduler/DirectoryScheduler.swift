@@ -339,7 +339,13 @@ public struct DirectoryScheduler: Sendable {
                 nextWalk = now + scope.scanPause(in: table)
                 if plan.goal == .rebalance { scope.requestScan() }
             case .deleteKeyspace(let name):
-                guard let deletion = table.deletion(of: name) else { break }
+                guard let deletion = table.deletion(of: name) else {
+                    decided.commands += UnrecordedDeletion.commands(
+                        for: plan.id, at: directory.delete(keyspace: name, reports),
+                        expiry: deadlines.expiry(of: plan, table, reports, at: now),
+                        hasOrders: hasOrders(in: name))
+                    continue
+                }
                 advance(deletion, plan, directory, at: now, &decided)
                 continue
             default: break
@@ -364,7 +370,6 @@ public struct DirectoryScheduler: Sendable {
                         ?? .end(plan.id, expiry.outcome(at: step)))
             case (.order(let order), nil):
                 if pending[order.group] == nil { wanted.append((order, plan)) }
-            case (.record(.removeKeyspace(let name)), nil) where hasOrders(in: name): break
             case (.record(.foundKeyspace(let new, let founders)), nil):
                 guard
                     founders.isEmpty

@@ -22,8 +22,7 @@ struct HorizonPlanner: Sendable {
         let members: [NodeReport?] = table.nodes.filter { $0.mode != .left }.map {
             reports.node($0.id)
         }
-        guard reports.format >= .withRetention,
-            surplus >= retention.tombstoneBatch || departures.count > retention.formerNodes,
+        guard surplus >= retention.tombstoneBatch || departures.count > retention.formerNodes,
             members.allSatisfy({ $0?.silence == nil })
         else {
             heard = nil

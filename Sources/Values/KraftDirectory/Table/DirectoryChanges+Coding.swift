@@ -6,19 +6,18 @@ import RaftCore
 /// directory's leader sends it to nodes whose copy is stale, and a snapshot of the directory holds
 /// the whole table in this form.
 ///
-/// The first byte names one of four layouts. The earliest layout that can hold the
-/// changes is used, so that nodes of an earlier release can read them.
+/// The first byte names one of four layouts. The shortest layout that can hold the changes is used.
 extension DirectoryChanges: BinaryCodable {
     /// More than any table takes.
     package static let sizeLimitBytes: Int = 1 << 30
-    /// The layout that nodes of format 3 can read.
+    /// The policy, and the records of nodes, keyspaces, groups and removed groups.
     private static let plain: UInt8 = 1
-    /// The plain layout, followed by the fields that format 4 has added to keyspaces and groups.
-    /// Only commands of format 4 set these fields.
+    /// The plain layout, followed by the keyspaces' settings and first epochs, and the groups'
+    /// founders and anchors.
     private static let extended: UInt8 = 2
-    /// The extended layout, followed by the deletions. Only commands of format 8 change those.
+    /// The extended layout, followed by the deletions.
     private static let withDeletions: UInt8 = 3
-    /// The layout with deletions, followed by the horizon. Only commands of format 8 raise that.
+    /// The layout with deletions, followed by the horizon.
     private static let withHorizon: UInt8 = 4
 
     private var layout: UInt8 {

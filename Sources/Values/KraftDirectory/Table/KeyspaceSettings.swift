@@ -162,13 +162,6 @@ public struct NewKeyspace: Hashable, Sendable {
 
     public var name: GroupName { record.name }
 
-    /// The format that the cluster must have reached before the keyspace is created.
-    package var format: FormatVersion {
-        if record.partitionKey.isDeclared { return .withPartitionKeys }
-        if record.placement?.isFunction == true { return .withKeyFunctions }
-        return record.settings.hasRoles ? .withReplicaRoles : .withCreationPlans
-    }
-
     /// Describes a keyspace.
     ///
     /// - Parameters:

@@ -6,9 +6,8 @@ import RaftCore
 // bytes appear in the directory's log and snapshots, and in the changes that its leader sends to
 // other nodes.
 //
-// The fields that format 4 has added to keyspaces and groups (`settings`, `firstEpoch`, `founders`,
-// `isAnchored`) aren't written here, because earlier releases must be able to read these layouts.
-// DirectoryChanges+Coding.swift appends them.
+// Four fields of keyspaces and groups (`settings`, `firstEpoch`, `founders`, `isAnchored`) aren't
+// written here, because the table's plain layout lacks them. DirectoryChanges+Coding.swift appends them.
 
 extension NodeRecord {
     func encode(into writer: inout ByteWriter) {
@@ -151,7 +150,7 @@ extension PlacementPolicy: BinaryCodable {
             splitSizeBytes, splitLoadPercent, leastSplitLoad,
         ] { writer.write(compact: number) }
         writer.write(flag: isBalancing)
-        // Releases without this setting can still read a policy that leaves it at its default.
+        // A policy that leaves this setting at its default has no bytes for it.
         let hasMergeTime = mergeAfter != PlacementPolicy().mergeAfter
         var flags: UInt8 = isDividing ? 1 : 0
         if hasMergeTime { flags |= PlacementPolicy.mergeTimeFollows }

@@ -29,7 +29,7 @@ public struct KeyspaceRecord: Hashable, Sendable {
     /// How keys are mapped to positions. Nil for a custom router, whose groups own no intervals.
     public var placement: KeyPart.Placement?
     public var settings = KeyspaceSettings()
-    /// What the keyspace's machine declares. A declaration needs format 8.
+    /// What the keyspace's machine declares.
     package var partitionKey: PartitionKey = .undeclared
     /// The epoch at which the keyspace's first groups began. It tells keyspaces of the same name
     /// apart.

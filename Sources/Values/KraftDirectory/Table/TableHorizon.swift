@@ -3,7 +3,7 @@ import KraftRouting
 import RaftCore
 
 /// The versions up to which the directory's table has forgotten its past. It is also the entry of the
-/// directory's log that raises them, from `FormatVersion.withRetention` on.
+/// directory's log that raises them.
 ///
 /// A node deletes a replica only if the table says that its group was removed, and never because the
 /// table lacks the group. So `HorizonPlanner` waits until no node has one.
