@@ -21,7 +21,13 @@ extension KraftClusterNode {
     /// If the keyspace is being deleted, the call first waits for that to end, and then creates an empty one.
     ///
     /// - Parameter name: The keyspace's name.
-    /// - Parameter division: How the keys are divided when the keyspace is created.
+    /// - Parameter routing: How the keys are divided at first. Later changes take precedence.
+    /// - Parameter copies: How many replicas each group has, 1 to 8. With manual placement, the
+    ///   groups are created on that many of the configuration's nodes. It overrides that of `settings`.
+    /// - Parameter splitSizeBytes: Placement splits a group that has more data than this. At least
+    ///   1 KiB. It overrides that of `settings`.
+    /// - Parameter settings: What differs from the cluster's policy. The settings apply only when the
+    ///   keyspace is created. `KraftCluster.setSettings` changes them later.
     /// - Parameter voters: The members of each group when the keyspace is created; nil means all
     ///   nodes of the configuration. Automatic placement chooses the members itself.
     /// - Parameter options: The options of each group.
@@ -29,71 +35,20 @@ extension KraftClusterNode {
     /// - Returns: A handle that routes each request to the group that owns its key.
     ///
     /// - Throws: `badRequest` for an illegal name or impossible borders; `conflict` if one of the
-    ///   groups is open with another type, the keyspace's groups contradict `division`, or it was
-    ///   created with another `PartitionKey`;
+    ///   groups is open with another type, the keyspace's groups contradict `routing`, or it was
+    ///   created with another router, key function or `PartitionKey`;
     ///   `configuration` if the node can't listen for clients, this program can't decode a
     ///   group's snapshot, or a SQL schema is wrong or older than a folder's; `unavailable` if a
     ///   deletion of the keyspace isn't over after `requestTimeout`.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
-        _ name: String, _ division: KeyDivision, voters: [NodeID]? = nil,
-        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
-    ) async throws(KraftError) -> Keyspace<Machine> {
-        let request = OpeningRequest(kind: .ordinary(voters: voters), options: options)
-        return try await open(name, KeyspaceRouting(division), request, make)
-    }
-
-    /// Opens a keyspace with its own number of replicas and split size, instead of the cluster's
-    /// policy. These settings apply only when the keyspace is created. `KraftCluster.setSettings`
-    /// changes them later.
-    ///
-    /// - Parameter name: The keyspace's name.
-    /// - Parameter division: How the keys are divided at first.
-    /// - Parameter copies: How many replicas each group has, 1 to 8. With manual placement, the
-    ///   groups are created on that many of the configuration's nodes.
-    /// - Parameter splitSizeBytes: Placement splits a group that has more data than this. At least
-    ///   1 KiB; nil for the policy's limit.
-    /// - Parameter options: The options of each group.
-    /// - Parameter make: Makes an empty state machine for each group. It must not block.
-    public func keyspace<Machine: KeyedStateMachine & Sendable>(
-        _ name: String, _ division: KeyDivision, copies: Int, splitSizeBytes: UInt64? = nil,
-        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
-    ) async throws(KraftError) -> Keyspace<Machine> {
-        let settings = KeyspaceSettings(copies: copies, splitSizeBytes: splitSizeBytes)
-        return try await keyspace(name, division, settings: settings, options: options, make)
-    }
-
-    /// Opens a keyspace with its own `KeyspaceSettings`, which apply when the keyspace is created.
-    ///
-    /// `voters` are the first members of each group if placement is manual.
-    public func keyspace<Machine: KeyedStateMachine & Sendable>(
-        _ name: String, _ division: KeyDivision, settings: KeyspaceSettings,
-        voters: [NodeID]? = nil,
-        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
-    ) async throws(KraftError) -> Keyspace<Machine> {
-        let request = OpeningRequest(
-            kind: .ordinary(voters: voters), settings: settings, options: options)
-        return try await open(name, KeyspaceRouting(division), request, make)
-    }
-
-    /// Opens a keyspace with any router: prefixes, consistent hashing, or the machine's own
-    /// `KeyFunction`. Otherwise it is like `keyspace(_:_:voters:options:_:)`.
-    ///
-    /// - Parameter name: The keyspace's name.
-    /// - Parameter routing: How the keys are divided at first. Later changes take precedence.
-    /// - Parameter copies: How many replicas each group has. It overrides that of `settings`.
-    /// - Parameter settings: The keyspace's own settings, which apply when it is created.
-    /// - Parameter voters: The first members of each group if placement is manual.
-    /// - Parameter options: The options of each group.
-    /// - Parameter make: Makes an empty state machine for each group. It must not block.
-    /// - Throws: Also `conflict` if the keyspace was created with another router or key function.
-    @_disfavoredOverload
-    public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ routing: KeyspaceRouting, copies: Int? = nil,
-        settings: KeyspaceSettings = .init(), voters: [NodeID]? = nil,
+        splitSizeBytes: UInt64? = nil, settings: KeyspaceSettings = .init(),
+        voters: [NodeID]? = nil,
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {
         var settings: KeyspaceSettings = settings
         settings.copies = copies ?? settings.copies
+        settings.splitSizeBytes = splitSizeBytes ?? settings.splitSizeBytes
         let request = OpeningRequest(
             kind: .ordinary(voters: voters), settings: settings, options: options)
         return try await open(name, routing, request, make)
