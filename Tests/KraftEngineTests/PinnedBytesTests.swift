@@ -23,12 +23,12 @@ struct PinnedBytesTests {
         hello.formats = FormatVersion(2)...FormatVersion(3)
         let messages = WireSamples.messages.filter { $0[0] & 0x7F <= MessageTag.folders.rawValue }
         let binding = ConnectionNonces(dialler: 1, acceptor: 2).fromDialler
-        let frame = WireSamples.frame(.hello, hello.encoded(), binding: binding)
+        let frame = WireSamples.frame(.hello, hello.encodedAsInFormat3, binding: binding)
         #expect(checksum(messages) == 13_608_158_530_278_804_465)
         #expect(checksum([frame]) == 1_898_500_322_309_293_565)
     }
 
-    @Test("Segments and records of format 3, which a node writes until all are upgraded")
+    @Test("Segments and records of format 3")
     func disk() throws {
         var memory = LogMemory()
         _ = try LogRecovery.recover(

@@ -33,12 +33,9 @@ struct ReturningNodeTests {
         #expect(net.completed.contains(request))
     }
 
-    @Test(arguments: [FormatVersion(3), .newest])
-    func `a restarted node calls at once, unless the others would refuse that`(
-        format: FormatVersion
-    ) throws {
+    @Test func `a restarted node calls at once`() throws {
         let net = TestNet()
-        try net.start(1, peers: [2], newest: format)
+        try net.start(1, peers: [2])
         try net.start(2, peers: [1])
         try open(net, on: [1, 2], voters: [1, 2])
         net.run(for: .seconds(5))
@@ -47,7 +44,7 @@ struct ReturningNodeTests {
         try net.start(2, peers: [1])
         try net.act(2) { engine, now in engine.callPeers(now: now) }
         net.run(for: .milliseconds(20))
-        #expect(net.connected(to: 2) == (format == .newest ? [1] : []))
+        #expect(net.connected(to: 2) == [1])
     }
 
     private func mayHaveForgotten(_ net: TestNet, _ node: NodeID) throws -> Bool {
@@ -105,19 +102,20 @@ struct ReturningNodeTests {
     @Test("a follower that lost entries unnoticed gets them again if its group can't do without it")
     func neededAlthoughForgetful() throws {
         let net = TestNet()
-        // In this format, nodes don't remember how far each other's logs are durable.
-        try net.start(1, peers: [2], newest: .oldest)
-        try net.start(2, peers: [1], newest: .oldest)
+        try net.start(1, peers: [2])
+        try net.start(2, peers: [1])
         try open(net, on: [1, 2], voters: [1, 2])
         net.run(for: .seconds(3))
         let first = try #require(leader(net, [1, 2]))
         let other: NodeID = first == 1 ? 2 : 1
         let folder = net.folder(of: other)
+        // Otherwise the leader would learn how far this log is durable, and notice the loss at once.
+        try net.act(other) { engine, _ in engine.links.peers[0].toldDurable = .max }
         try write(net, through: [first])
         // It is back before the leader misses it, but without what it has acknowledged since.
         net.stop(other)
         net.setFolder(of: other, folder)
-        try net.start(other, peers: [first], newest: .oldest)
+        try net.start(other, peers: [first])
         try open(net, on: [other], voters: [1, 2])
         net.run(for: .seconds(10))
         var damagesTold: UInt64 = 0

@@ -243,27 +243,18 @@ struct WireTests {
         #expect(!isAccepted([3, 0, 0, 0, 2, 65, 66, 67], count: 1), "a route without its epoch")
     }
 
-    @Test("a hello says whether its sender has data, from format 5 on")
+    @Test("a hello says whether its sender has data")
     func dataPresence() {
         var hello = Hello(clusterID: "c", node: 1, expected: 2, boot: 3)
-        hello.formats = FormatVersion(3)...FormatVersion(5)
-        var released = hello
-        released.formats = FormatVersion(3)...FormatVersion(4)
-        let releasedBytes = released.encoded()
         let samples: [(DataPresence?, UInt8)] = [
             (nil, 0), (.nothing, 1), (.undecided, 2), (.data, 3),
         ]
         for (dataPresence, byte) in samples {
-            (hello.dataPresence, released.dataPresence) = (dataPresence, dataPresence)
+            hello.dataPresence = dataPresence
             let bytes = hello.encoded()
             let decoded = bytes.withUnsafeBytes { Hello.decode($0) }
-            #expect(decoded == hello)
-            #expect(bytes.last == byte && bytes.count == releasedBytes.count + 1)
-            #expect(released.encoded() == releasedBytes)
+            #expect(decoded == hello && bytes.dropLast().last == byte)
         }
-        released.dataPresence = nil
-        let decoded = releasedBytes.withUnsafeBytes { Hello.decode($0) }
-        #expect(decoded == released)
     }
 
     @Test("a hello is checked for version, cluster, identity and whom it looks for")

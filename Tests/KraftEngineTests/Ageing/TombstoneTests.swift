@@ -151,9 +151,10 @@ import Testing
     {
         var limits = EngineConfiguration.LogLimits()
         (limits.segmentSizeBytes, limits.budgetSizeBytes) = (64 << 10, 256 << 10)
-        // Format 7 keeps them all.
-        let node = try TestNode(groups: 1, limits: limits, newest: FormatVersion(7))
         let names = (0..<2_500).map { "job-\($0)-" + String(repeating: "x", count: 110) }
+        // The tombstones of first groups are never forgotten.
+        let node = try TestNode(
+            groups: 1, limits: limits, firstGroups: Set(names.compactMap { GroupName($0) }))
         for name in names {
             let slot = try node.open(name, voters: [1])
             try node.withEngine { $0.removeGroup(slot, token: node.token(), now: node.now) }

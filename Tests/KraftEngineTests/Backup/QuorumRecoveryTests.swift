@@ -167,11 +167,11 @@ struct QuorumRecoveryTests {
         private let state: State
         var tickets: [Tickets.Ticket] { state.tickets.all }
 
-        init(_ memory: LogMemory, life: UInt64, newest: FormatVersion = .newest) throws {
+        init(_ memory: LogMemory, life: UInt64) throws {
             let state = State()
             self.state = state
             node = try TestNode(
-                groups: 1, memory: memory, limits: LostLog.limits, life: life, newest: newest,
+                groups: 1, memory: memory, limits: LostLog.limits, life: life,
                 apply: { work, replies in
                     if case .exchange(let exchange)? = work.division {
                         _ = state.tickets.exchange(exchange, replies: &replies)
@@ -224,17 +224,14 @@ struct QuorumRecoveryTests {
         #expect(state.lastVersion(at: EntryPosition(index: index, term: Term(1))) == later.version)
     }
 
-    @Test(
-        "the entry that skips is logged only in a format that has it",
-        arguments: [FormatVersion(4), .newest])
-    func skipsByFormat(format: FormatVersion) throws {
-        let old = try TicketNode(LogMemory(), life: 1, newest: format)
+    @Test func `the entry that skips follows the recovered entries`() throws {
+        let old = try TicketNode(LogMemory(), life: 1)
         try old.issue("kept")
         var memory = old.node.memory
         let last = try recover(&memory) { $0.now = QuorumRecoveryTests.now }.last.index
         let logged = try report(memory).groups.first?.last
         #expect(last == old.node.last(0))
-        #expect(logged == (format == .newest ? last.next : last))
+        #expect(logged == last.next)
     }
 
     // MARK: Machines on disk

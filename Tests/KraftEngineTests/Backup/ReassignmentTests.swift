@@ -16,10 +16,8 @@ struct ReassignmentTests {
     private let moved = KeyPart(.key, from: AuditLog.key(of: 3), to: AuditLog.key(of: 10))!
 
     /// - `isTracking`: whether the groups keep track of their keys.
-    private func before(
-        isTracking: Bool = true, format: FormatVersion = .newest
-    ) throws -> TestNode {
-        let node = try TestNode(groups: 2, limits: LostLog.limits, newest: format)
+    private func before(isTracking: Bool = true) throws -> TestNode {
+        let node = try TestNode(groups: 2, limits: LostLog.limits)
         for id: UInt64 in [1, 2, 3, 4, 11, 12] { try node.propose(id, to: id < 10 ? 0 : 1) }
         try node.settle()
         guard isTracking else { return node }
@@ -43,8 +41,8 @@ struct ReassignmentTests {
         }
     }
 
-    private func after(format: FormatVersion = .newest) throws -> TestNode {
-        let node = try before(format: format)
+    private func after() throws -> TestNode {
+        let node = try before()
         try beginHandOver(on: node)
         try node.run(.seconds(2))
         try #require(node.ids(0) == [1, 2])
@@ -214,15 +212,5 @@ struct ReassignmentTests {
     @Test func `a keyspace whose keys never moved needs no change`() throws {
         let node = try before()
         #expect(try changes([node, node]) == [])
-    }
-
-    @Test func `a cluster of format 4 logs no reassignment`() throws {
-        let format = FormatVersion(4)
-        let nodes = [try after(format: format), try before(format: format)]
-        let changes = try self.changes(nodes)
-        let last = nodes[1].last(1)
-        let change = try #require(changes.last)
-        #expect(try order(change, nodes) == .conflict)
-        #expect(nodes[1].last(1) == last)
     }
 }

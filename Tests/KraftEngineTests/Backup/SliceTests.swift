@@ -119,28 +119,16 @@ struct SliceTests {
 
     // MARK: Limits
 
-    @Test func `a slice that is too large for a format is refused with the way out`() {
-        func message(_ format: FormatVersion, _ byteCount: Int) -> String? {
-            do throws(KraftError) { try format.checkSlice(of: byteCount) } catch {
-                #expect(error.code == .tooLarge)
-                return error.message
-            }
-            return nil
-        }
-        let (small, large) = (256 << 20, 2 << 30)
-        #expect(message(FormatVersion(4), small) == nil && message(.newest, large) == nil)
-        #expect(message(FormatVersion(4), small + 1)?.contains("with this version") == true)
-        #expect(message(.newest, large + 1)?.contains("borders(in:every:)") == true)
+    @Test func `a slice that is too large for a group is refused with the way out`() throws {
+        try Parcel.checkSlice(of: 2 << 30)
+        let error = #expect(throws: KraftError.self) { try Parcel.checkSlice(of: 2 << 30 + 1) }
+        #expect(error?.code == .tooLarge && error?.message.contains("borders(in:every:)") == true)
     }
 
     /// The staged bytes are never touched, so they take no memory.
-    @Test(arguments: [FormatVersion(4), .newest])
-    func `a leader logs no piece that a replica of its format would refuse`(
-        format: FormatVersion
-    ) throws {
-        let node = try TestNode(groups: 1, limits: LostLog.limits, newest: format)
-        try #require(node.engine.format == format)
-        let size = FormatVersion(4).partLimitBytes
+    @Test(arguments: [Parcel.sizeLimitBytes - 1, Parcel.sizeLimitBytes])
+    func `a leader logs no piece that a replica would refuse`(size: Int) throws {
+        let node = try TestNode(groups: 1, limits: LostLog.limits)
         var shape = KeyRangeState(descriptor: Descriptor(owned: owned, epoch: .first))
         shape.restoration = Restoration(
             backup: 7, phase: .loading(attempt: 1, pieceCount: 1),
@@ -152,7 +140,7 @@ struct SliceTests {
             engine.groups[slot].reshaped(shape)
             engine.order(order, slot, token: token, deadline: deadline)
         }
-        if format == .newest {
+        if size < Parcel.sizeLimitBytes {
             #expect(node.isDone(token))
         } else {
             #expect(node.refusal(of: token) == .tooLarge)

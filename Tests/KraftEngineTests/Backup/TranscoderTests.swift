@@ -19,14 +19,17 @@ struct TranscoderTests {
     }
 
     @Test(
-        "the data of a group of format 7 needs that format, however often it is restored",
-        arguments: [false, true])
-    func neededFormat(isOfFormat7: Bool) throws {
+        "an audit of footprints goes with the data, however often it is restored",
+        arguments: [
+            (AuditLevel.off, AuditLevel.off), (.writes, .off), (.footprints, .footprints),
+            (.partitions, .partitions),
+        ])
+    func auditLevel(source: AuditLevel, restored: AuditLevel) throws {
         let owner = try Self.owner()
         var state = EngineState(
             name: owner.name, incarnation: 1, epoch: .first, configuration: owner.configuration,
             sessions: nil)
-        state.rules.judgesFootprints = isOfFormat7
+        state.rules.auditLevel = source
         var (head, file) = (ByteWriter(), ByteWriter())
         state.encode(into: &head)
         var encoder = SnapshotEncoder(name: Self.target)
@@ -36,10 +39,9 @@ struct TranscoderTests {
             var output = ByteWriter()
             var transcoder = SnapshotTranscoder(into: Self.target, owner: owner)
             try file.bytes.withUnsafeBytes { try transcoder.receive($0, into: &output) }
-            try FormatVersion(7).checkRestore(needing: transcoder.neededFormat)
-            #expect(
-                ((try? FormatVersion(6).checkRestore(needing: transcoder.neededFormat)) == nil)
-                    == isOfFormat7)
+            var scan = SnapshotScan()
+            try output.bytes.withUnsafeBytes { try scan.receive($0) }
+            #expect(try scan.state().rules.auditLevel == restored)
             file = output
         }
     }

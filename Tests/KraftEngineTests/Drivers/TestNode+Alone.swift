@@ -9,11 +9,11 @@ extension TestNode {
     /// A node without peers that is the only voter of its groups, and has run for a second.
     convenience init(
         groups: Int, memory: LogMemory = LogMemory(), limits: EngineConfiguration.LogLimits,
-        life: UInt64 = 1, newest: FormatVersion = .newest,
+        life: UInt64 = 1, firstGroups: Set<GroupName> = [],
         apply: ((ApplyWork, inout ReplyBuffer) -> Void)? = nil
     ) throws {
         var configuration = EngineConfiguration(node: 1, clusterID: "lone", peers: [])
-        configuration.newestFormat = newest
+        configuration.firstGroups = firstGroups
         configuration.log = limits
         configuration.limits.commandSizeBytes = limits.segmentSizeBytes / 4
         try self.init(configuration, disk: memory, boot: life, seed: life << 32)

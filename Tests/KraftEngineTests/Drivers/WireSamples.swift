@@ -19,7 +19,8 @@ enum WireSamples {
     static let group = GroupID(9)
 
     static func rounds(_ count: Int) -> FuzzRounds {
-        FuzzRounds(SearchSize.halved(count), environment: ProcessInfo.processInfo.environment)
+        let divisor = SearchSize.choose(short: 4, usual: 4, full: 1)
+        return FuzzRounds(count / divisor, environment: ProcessInfo.processInfo.environment)
     }
 
     static let tag = SessionTag(session: SessionID(77), sequence: 3)
@@ -190,9 +191,6 @@ enum WireSamples {
                 out.write(UInt32(2))
                 out.write(UInt64(12))
                 out.writeBlob([9, 9])
-            },
-            message(.readIndexRequest) { out in
-                for number in [1, group.rawValue] { out.write(number) }
             },
             message(.followerRead) { out in
                 for number in [1, group.rawValue, 2, 9, 3] { out.write(number) }
@@ -391,11 +389,10 @@ enum WireSamples {
                 out.writeBlob(reply)
             }
         case .readIndexRequest(let m):
-            message(m.follower == nil ? .readIndexRequest : .followerRead) { out in
+            message(.followerRead) { out in
                 for number in [m.request, m.group.rawValue] { out.write(number) }
-                guard let (replica, term) = m.follower else { return }
-                let added = replica.added
-                for number in [added.term.rawValue, added.index.rawValue, term.rawValue] {
+                let added = m.replica.added
+                for number in [added.term.rawValue, added.index.rawValue, m.term.rawValue] {
                     out.write(number)
                 }
             }

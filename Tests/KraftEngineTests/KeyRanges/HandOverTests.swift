@@ -243,16 +243,6 @@ import Testing
         }
     }
 
-    @Test func `a part that older replicas wouldn't take is declined, and the giver knows why`() {
-        var handOvers = HandOvers()
-        let (giver, limit) = (GroupID(1), FormatVersion(4).partLimitBytes)
-        handOvers.begin(giver, now: .zero)
-        let order = handOvers.next(
-            giver, stream: Term(1), byteCount: limit + 1, limitBytes: limit, now: .zero)
-        #expect(order?.step == .decline, "an earlier leader may have delivered it")
-        #expect(handOvers.refusal(of: giver) == .tooLarge)
-    }
-
     /// The bytes are never touched, so they take no memory.
     @Test func `a part that no group takes doesn't hold snapshots up`() throws {
         let node = try makeNode()

@@ -86,7 +86,7 @@ struct LogMigrationTests {
                 &disk.memory, node: 1, clusterID: "test", limits: log.limits, seed: 1)
             #expect(found.damages.isEmpty && !found.isTailTorn)
             #expect(found.groups.first?.terms.lastIndex.rawValue == LogMigrationTests.entryCount)
-            #expect(found.lists.boot?.bootCount == 6 && found.lists.format == .converted)
+            #expect(found.lists.boot?.bootCount == 6 && found.format == .converted)
             #expect(kinds(disk.memory) == Array(repeating: .earlyCommand, count: 40))
             results.append(disk.memory.segments)
         }

@@ -137,14 +137,8 @@ extension Engine {
         groups[slot].reshaped(keyRange)
         withdrawReads(slot)
         rare.partsTaken += 1
-        if let clocks = order.clocks {
-            return (answer, alignClocks(parcel, of: order.part, by: clocks, slot))
-        }
-        groups[slot].clockAdvanced(to: parcel.time)
-        if let sessions = parcel.sessions {
-            self.sessions(of: slot).table.unite(with: sessions, at: groups[slot].time)
-        }
-        return (answer, .unpack(parcel.content))
+        guard let clocks = order.clocks else { return (answer, absorbWithoutClocks(parcel, slot)) }
+        return (answer, alignClocks(parcel, of: order.part, by: clocks, slot))
     }
 
     /// Brings the group and the part to the later of their clocks, and merges their sessions.

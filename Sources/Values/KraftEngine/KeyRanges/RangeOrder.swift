@@ -83,8 +83,7 @@ enum RangeOrder: Hashable {
         /// own machine has a different type.
         var machine: String
         var epoch: Epoch
-        /// Nil only in old entries. Then the receiver takes the later clock, postpones nothing, and renews
-        /// all sessions.
+        /// Nil only in old entries: see `Engine.absorbWithoutClocks`.
         var clocks: HandOverClocks?
     }
 
