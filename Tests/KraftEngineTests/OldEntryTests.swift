@@ -24,7 +24,8 @@ struct OldEntryTests {
         var sessions = SessionTable()
         _ = sessions.open(SessionID(1), ttl: 1_000, at: LogIndex(1))
         let later = GroupTime(milliseconds: 1 << 41)
-        let parcel = Parcel(time: later, sessions: sessions, content: [7])
+        let parcel = try #require(
+            Parcel([UInt8(7)].withUnsafeBytes { Parcel.pack($0, sessions, later) }))
         let slot = node.slots[0]
         _ = node.engine.absorbWithoutClocks(parcel, slot)
         let time = node.engine.groups[slot].time
