@@ -49,7 +49,7 @@ private func entries(_ count: UInt32, hasLeft: NodeID? = nil) -> [DirectoryEntri
 
 private func observe(_ status: NodeStatus) -> NodeAgent.Observation {
     NodeAgent.Observation(
-        node: status.node, address: "", datacenter: nil, format: .newest, hasRoom: true,
+        node: status.node, address: "", datacenter: nil, hasRoom: true,
         peers: status.peers, groups: status.groups)
 }
 

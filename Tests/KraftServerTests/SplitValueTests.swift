@@ -34,31 +34,6 @@ import Testing
         }
     }
 
-    @Test func `the directory orders exactly the keys of its plan`() throws {
-        let giver = try #require(GroupName("kv-0"))
-        let receiver = try #require(GroupName("kv-1"))
-        func body(_ order: Action.Order) throws -> GiveBody {
-            let path = try #require(order.request?.path)
-            #expect(path == "/v1/groups/kv-0/give")
-            let json = try #require(order.request?.body)
-            return try GiveBody(Array(json.text.utf8))
-        }
-        // Keys are any bytes.
-        let part = try #require(KeyPart(.key, borders: [[0, 255], [0x22, 128], [200]]))
-        let move = try body(.move(part, from: giver, to: receiver))
-        #expect(try move.order(giver, .key) == .move(part, from: giver, to: receiver))
-        let merge = try body(.merge(giver, into: receiver))
-        #expect(merge.receiver == receiver && merge.borders == nil)
-        for text in [
-            #"{"borders":[]}"#, #"{"to":"a","borders":"m"}"#, #"{"to":"a","borders":["-"]}"#,
-        ] { #expect(throws: HTTPFault.self) { try GiveBody(Array(text.utf8)) } }
-        // Clients can't order it.
-        let routes = try ["give", "move"].map {
-            try TestRoutes.table.route("POST", "/v1/groups/a/\($0)")
-        }
-        #expect(routes.map { $0.options.contains(.nodesOnly) } == [true, false])
-    }
-
     @Test func `a new group gets a range, a prefix or no keys`() throws {
         func body(_ fields: String) throws -> NewGroupBody {
             try NewGroupBody(Array(#"{"name":"t"\#(fields)}"#.utf8))
@@ -102,9 +77,7 @@ import Testing
         )
         var waiting = running
         waiting.id = try #require(ClusterPlan.ID("merge,kv-1,kv-0,2,7"))
-        let theirs = HTTPAnswer.json([done.json, waiting.json]).plans
-        let all: [ClusterPlan.Status] = [running] + theirs + [running]
+        let all: [ClusterPlan.Status] = [running, done, waiting, running]
         #expect(all.merged == [waiting, done])
-        #expect(HTTPAnswer.text("{", contentType: "text/plain").plans.isEmpty)
     }
 }

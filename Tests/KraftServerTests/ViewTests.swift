@@ -514,8 +514,6 @@ struct ClusterViewTests {
         let moving = try #require(ClusterPlan.Status(change))
         let json = moving.json.text
         #expect(json.contains(#""percent":25,"bytes_moved":512,"bytes_total":2048,"state""#))
-        // Other nodes read it.
-        #expect(HTTPAnswer.json([moving.json]).plans == [moving])
         #expect(
             text(.done, .final)
                 == #"{"id":"a@2.9","kind":"members","group":"a","step":"final","percent":100,"#

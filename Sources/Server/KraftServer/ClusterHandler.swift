@@ -138,8 +138,7 @@ final class ClusterHandler: Sendable {
                 writesPerSecond: rates[group.name] ?? 0)
         }
         if !request.isForwarded, !view.missing.isEmpty {
-            // Nodes of an earlier release (format 3) have only the default keyspace, and don't know
-            // the parameter.
+            // Without the parameter, a node answers for the default keyspace.
             var parameters = QueryParameters()
             if table.name != GroupName.defaultKeyspace.string {
                 parameters.set("keyspace", to: table.name)

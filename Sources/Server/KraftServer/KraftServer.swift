@@ -107,12 +107,7 @@ public final class KraftServer: Service, Sendable {
             return (port, port.boundPort)
         }
         relay.attach(port)
-        // During a rolling upgrade, messages to nodes of the earlier release go over HTTP.
-        kraft.agent.setCourier(EarlierNodes(self).deliver)
-        defer {
-            relay.attach(nil)
-            kraft.agent.setCourier(nil)
-        }
+        defer { relay.attach(nil) }
         // The services run in an unstructured task, so that they keep running while they drain.
         let work = Task {
             do { try await serve(startsServices: listensFirst) } catch {

@@ -35,9 +35,6 @@ public protocol KraftService: Sendable {
     /// Why the service can't serve requests yet; nil if it can. `/readyz` reports it.
     func reasonNotReady() async -> String?
 
-    @available(*, deprecated, renamed: "reasonNotReady()")
-    func obstacle() async -> String?
-
     /// What `/metrics` shows of the service. Must not take long.
     func metrics() async -> [ServiceMetric]
 
@@ -98,6 +95,7 @@ extension KraftService {
     public var keyspaces: [String] { [] }
     public var metricLabel: String { "\(Self.self)".lowercased().replacing("service", with: "") }
     public func run() async throws {}
+    public func reasonNotReady() async -> String? { nil }
     public func metrics() async -> [ServiceMetric] { [] }
     public func drain() async {}
     public func discard(_ group: GroupName, deadline: ContinuousClock.Instant) async throws -> Bool

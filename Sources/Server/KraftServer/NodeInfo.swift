@@ -18,7 +18,7 @@ public struct NodeInfo: Hashable, Sendable {
     public var datacenter: String?
     /// The program's version, in the characters of a datacenter's name; nil if it doesn't say.
     public var version: String?
-    /// Nodes that join the cluster don't expect a directory, unless they are told to.
+    /// Whether the node places replicas by hand unless it is told otherwise.
     public var isManualByDefault = false
     /// Whether the node uses tokens and TLS; nil if it doesn't say.
     package var protection: Protection?
@@ -91,8 +91,7 @@ public struct NodeInfo: Hashable, Sendable {
         if let datacenter { parts.append("datacenter=\(datacenter)") }
         if isManualByDefault { parts.append("manual=1") }
         if let protection { parts.append(protection.info) }
-        // Without this part, nodes of an earlier release (format 3) don't let transactions ask for
-        // all their replies.
+        // No node reads this part, but the wire format has it.
         if version != nil { parts.append("commands=1") }
         let address = http.map { ["http=\($0)"] } ?? []
         let choices = [

@@ -9,8 +9,6 @@ package struct BackupCluster {
     /// Sends an HTTP request to a node and returns the answer's body. Throws unless it succeeds.
     package typealias Send = (_ method: String, _ path: String, _ body: JSON?) async throws -> JSON
 
-    /// The version of the disk and wire formats that the cluster uses.
-    package let format: FormatVersion
     package let send: Send
     private let timeout: Duration
     private let nodes: (_ keyspace: String) async throws -> any BackupNodes
@@ -18,10 +16,10 @@ package struct BackupCluster {
     /// - Parameter timeout: The timeout of each request.
     /// - Parameter nodes: Finds the nodes that answer for a keyspace.
     package init(
-        format: FormatVersion, timeout: Duration, send: @escaping Send,
+        timeout: Duration, send: @escaping Send,
         nodes: @escaping (_ keyspace: String) async throws -> any BackupNodes
     ) {
-        (self.format, self.timeout, self.send, self.nodes) = (format, timeout, send, nodes)
+        (self.timeout, self.send, self.nodes) = (timeout, send, nodes)
     }
 
     /// Checks that a keyspace is empty and can take the contents, and returns its restore.
@@ -35,7 +33,7 @@ package struct BackupCluster {
         var restore = ClusterRestore(contents, into: try await nodes(keyspace), timeout: timeout)
         restore.dataToDelete = owner
         let groups: [LedGroup] = try await restore.check(mayCancel: !isDryRun)
-        if !isRehearsed { try await restore.rehearse(for: groups, in: format) }
+        if !isRehearsed { try await restore.rehearse(for: groups) }
         return { try await restore.run(upTo: $0) }
     }
 }

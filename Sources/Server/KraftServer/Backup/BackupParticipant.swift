@@ -45,20 +45,3 @@ package protocol ServiceRestore {
 extension ServiceRestore {
     package mutating func shareDecisions<Other>(with other: inout BackupContents<Other>) {}
 }
-
-/// A service that has backups from an early release (format 2), whose files don't say which keys
-/// their group owned. A restore of one group finds the keys in the snapshot itself, to refuse keys
-/// that another group owns.
-package protocol EarlyBackupReader: Sendable {
-    /// Returns a scanner for one snapshot; nil if the keyspace isn't the service's.
-    func earlyKeys(of keyspace: String) -> (any EarlyKeyScanner)?
-}
-
-/// Finds the keys in the pieces of one snapshot.
-package protocol EarlyKeyScanner: Sendable {
-    /// Whether later pieces can't have any keys for this scanner.
-    var hasEnded: Bool { get }
-
-    /// - Parameter visit: Gets each key. Its bytes are valid only during the call.
-    mutating func scan(_ piece: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) -> Void)
-}

@@ -7,8 +7,7 @@ struct RestoreBody: AsyncSequence, Sendable {
     typealias Element = [UInt8]
 
     let parts: PartQueue
-    /// Finds the keys in a backup from an early release (format 2). Nil if the keyspace has no such
-    /// backups.
+    /// Finds the keys in an old backup. Nil if the keyspace has no such backups.
     let earlyKeys: (any EarlyKeyScanner)?
     /// Whether a key belongs to the group that gets the state.
     let owns: @Sendable (UnsafeRawBufferPointer) -> Bool
@@ -35,8 +34,7 @@ struct RestoreBody: AsyncSequence, Sendable {
 /// The first bytes of a backup show whether its group had ever been split or merged, or had moved
 /// keys. If so, the group that gets the state owns other keys than the backup has.
 ///
-/// Format 2 also hashed a key with a hash tag (`{…}`) whole, so such a key may belong to another
-/// group here. A backup of that format is therefore checked to its end.
+/// An old backup is also checked to its end, key by key: see `EarlyKeyScanner`.
 struct MovedKeysCheck {
     /// Nil once there is nothing more to check.
     private var scan: SnapshotScan? = SnapshotScan()
@@ -61,8 +59,8 @@ struct MovedKeysCheck {
                     switch item {
                     case .piece(let piece):
                         isKnown = true
-                        keys?.scan(piece) { key in
-                            if key.contains(UInt8(ascii: "{")), !owns(key) { isMisplaced = true }
+                        if keys?.findsMisplacedKey(in: piece, owns: owns) == true {
+                            isMisplaced = true
                         }
                     case .end: isKnown = true
                     case .none, .engineState: break

@@ -9,34 +9,19 @@ import KraftMultiRaft
 struct ArrangementRoutes: Sendable {
     private let kraft: KraftMultiRaft
     private let services: [any KraftService]
-    private let earlier: EarlierNodes
 
     private var cluster: KraftCluster { kraft.cluster }
 
     init(_ server: KraftServer, _ services: [any KraftService]) {
-        (kraft, self.services, earlier) = (server.kraft, services, EarlierNodes(server))
+        kraft = server.kraft
+        self.services = services
     }
 
-    var routes: [HTTPRoute] { groupRoutes + keyRoutes + planRoutes + nodeRoutes + earlier.routes }
-
-    /// Makes a route that also works during a rolling upgrade. If only a node of the earlier
-    /// release (format 3) can answer a request, the route passes the request to such a node.
-    private func route(
-        _ method: String, _ path: String, needs: Permission, parameters: [String] = [],
-        _ answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer
-    ) -> HTTPRoute {
-        HTTPRoute(method, path, needs: needs, parameters: parameters) { request in
-            do {
-                return try await answer(request)
-            } catch let error as KraftError where error.code == .earlierRelease {
-                return try await earlier.forward(request, after: error)
-            }
-        }
-    }
+    var routes: [HTTPRoute] { groupRoutes + keyRoutes + planRoutes + nodeRoutes }
 
     private var groupRoutes: [HTTPRoute] {
         [
-            route("POST", "/v1/groups", needs: .change) { request in
+            HTTPRoute("POST", "/v1/groups", needs: .change) { request in
                 let body = try NewGroupBody(request.body)
                 let plan = try await cluster.createGroup(
                     body.name.string, owning: body.part, replicas: body.replicas,
@@ -45,18 +30,16 @@ struct ArrangementRoutes: Sendable {
                 return .json(
                     ["name": .string(body.name.string), "plan": plan.id.json], status: 201)
             },
-            route("DELETE", "/v1/groups/{group}", needs: .change, parameters: ["discard"]) {
+            HTTPRoute("DELETE", "/v1/groups/{group}", needs: .change, parameters: ["discard"]) {
                 try await delete($0)
             },
-            route("POST", "/v1/groups/{group}/members", needs: .change) { request in
-                // A forwarded request doesn't set the group's replica count in the directory. The
-                // node of format 3 that forwarded it does that itself, or leads the directory.
+            HTTPRoute("POST", "/v1/groups/{group}/members", needs: .change) { request in
                 return .begun(
                     try await cluster.change(
                         request.group(), MembersBody(request.body).change,
-                        setsCopies: !request.isForwarded, timeout: request.timeout))
+                        setsCopies: true, timeout: request.timeout))
             },
-            route("POST", "/v1/groups/{group}/replication", needs: .change) {
+            HTTPRoute("POST", "/v1/groups/{group}/replication", needs: .change) {
                 let copies = try ReplicationRequest($0.body).copies
                 guard copies >= 0 else {
                     throw HTTPFault.badRequest("copies: must be a whole number from 0 on")
@@ -65,11 +48,11 @@ struct ArrangementRoutes: Sendable {
                     try await cluster.setCopies(
                         of: $0.group().string, to: copies, timeout: $0.timeout))
             },
-            route("DELETE", "/v1/groups/{group}/replication", needs: .change) {
+            HTTPRoute("DELETE", "/v1/groups/{group}/replication", needs: .change) {
                 .cancelled(
                     try await cluster.cancelCopies(of: $0.group().string, timeout: $0.timeout))
             },
-            route("POST", "/v1/groups/{group}/home", needs: .change) { request in
+            HTTPRoute("POST", "/v1/groups/{group}/home", needs: .change) { request in
                 let (name, home) = (
                     try request.group().string, try HomeRequest(request.body).datacenter
                 )
@@ -81,7 +64,7 @@ struct ArrangementRoutes: Sendable {
 
     private var keyRoutes: [HTTPRoute] {
         [
-            route("POST", "/v1/groups/{group}/split", needs: .change) { request in
+            HTTPRoute("POST", "/v1/groups/{group}/split", needs: .change) { request in
                 let body = try SplitBody(request.body)
                 let plan = try await cluster.split(
                     request.group().string, at: body.key, into: body.name?.string,
@@ -90,14 +73,14 @@ struct ArrangementRoutes: Sendable {
                 return .body(
                     PlanReference(plan.id.description, group: plan.newGroup ?? ""), status: 202)
             },
-            route("POST", "/v1/groups/{group}/merge", needs: .change) {
+            HTTPRoute("POST", "/v1/groups/{group}/merge", needs: .change) {
                 .begun(
                     try await cluster.merge(
                         GroupName(MergeRequest($0.body).with, in: "with").string,
                         into: $0.group().string,
                         timeout: $0.timeout))
             },
-            route("POST", "/v1/groups/{group}/move", needs: .change) { request in
+            HTTPRoute("POST", "/v1/groups/{group}/move", needs: .change) { request in
                 let body = try MoveBody(request.body)
                 return .begun(
                     try await cluster.move(
@@ -110,20 +93,18 @@ struct ArrangementRoutes: Sendable {
     private var planRoutes: [HTTPRoute] {
         [
             HTTPRoute("GET", "/v1/plans", needs: .read) { request in
-                async let theirs = earlier.plans(for: request)
                 let known = await cluster.knownPlans(timeout: request.timeout / 2)
-                let plans = await known.plans + theirs
-                if plans.isEmpty, let failure = known.failure { throw failure }
-                return .json(.array(plans.merged.map(\.json)))
+                if known.plans.isEmpty, let failure = known.failure { throw failure }
+                return .json(.array(known.plans.merged.map(\.json)))
             },
-            route("GET", "/v1/plans/{id}", needs: .read) {
+            HTTPRoute("GET", "/v1/plans/{id}", needs: .read) {
                 .json(try await plan($0).status(timeout: $0.timeout).json)
             },
-            route("DELETE", "/v1/plans/{id}", needs: .change) { try await cancel($0) },
-            route("GET", "/v1/cluster/migrations", needs: .read) {
+            HTTPRoute("DELETE", "/v1/plans/{id}", needs: .change) { try await cancel($0) },
+            HTTPRoute("GET", "/v1/cluster/migrations", needs: .read) {
                 .json(.array(try await cluster.migrations(timeout: $0.timeout).map(\.json)))
             },
-            route("POST", "/v1/cluster/migrations", needs: .change) { request in
+            HTTPRoute("POST", "/v1/cluster/migrations", needs: .change) { request in
                 let body = try MigrationRequest(request.body)
                 return .begun(
                     try await cluster.migrate(
@@ -131,14 +112,14 @@ struct ArrangementRoutes: Sendable {
                         timeout: request.timeout))
             },
             // A migration that automatic placement has started has its group's name as its id.
-            route("DELETE", "/v1/cluster/migrations/{id}", needs: .change) { request in
+            HTTPRoute("DELETE", "/v1/cluster/migrations/{id}", needs: .change) { request in
                 let id = try request.text(at: 0)
                 guard UInt64(id) == nil else { return try await cancel(request) }
                 guard GroupName(id) != nil else { throw HTTPFault.notFound("no such migration") }
                 return .cancelled(
                     try await cluster.cancelMigration(of: id, timeout: request.timeout))
             },
-            route("POST", "/v1/cluster/rebalance", needs: .change) {
+            HTTPRoute("POST", "/v1/cluster/rebalance", needs: .change) {
                 let body = $0.body.isEmpty ? RebalanceRequest() : try RebalanceRequest($0.body)
                 let limits = RebalanceLimits(
                     migrationsAtOnce: body.migrationsAtOnce,
@@ -146,10 +127,10 @@ struct ArrangementRoutes: Sendable {
                     transfersAtOnce: body.transfersAtOnce)
                 return .begun(try await cluster.rebalance(limits: limits, timeout: $0.timeout))
             },
-            route("GET", "/v1/cluster/policy", needs: .read.noKeys) {
+            HTTPRoute("GET", "/v1/cluster/policy", needs: .read.noKeys) {
                 .json(try await cluster.policy(timeout: $0.timeout).json)
             },
-            route("POST", "/v1/cluster/policy", needs: .change) { request in
+            HTTPRoute("POST", "/v1/cluster/policy", needs: .change) { request in
                 var policy = try await cluster.policy(timeout: request.timeout)
                 try policy.take(request.body)
                 try await cluster.setPolicy(policy, timeout: request.timeout)
@@ -174,17 +155,12 @@ struct ArrangementRoutes: Sendable {
                     "http": body.http.map(JSON.string) ?? .null, "status": "joined",
                 ])
             },
-            route("POST", "/v1/cluster/leave", needs: .change) { request in
+            HTTPRoute("POST", "/v1/cluster/leave", needs: .change) { request in
                 let node = try NodeBody(request.body, needsAddress: false).node
-                var warnings: [String] = []
-                if request.isForwarded, node == kraft.node {
-                    try await cluster.depart(timeout: request.timeout)
-                } else {
-                    warnings = try await cluster.leave(node, timeout: request.timeout)
-                }
+                let warnings: [String] = try await cluster.leave(node, timeout: request.timeout)
                 return .body(DepartureInfo(id: node.rawValue, warnings: warnings))
             },
-            route("POST", "/v1/cluster/drain", needs: .change) { request in
+            HTTPRoute("POST", "/v1/cluster/drain", needs: .change) { request in
                 let node = try NodeBody(request.body, needsAddress: false).node
                 let plan = try await cluster.drain(node, timeout: request.timeout)
                 return .json(
@@ -196,7 +172,7 @@ struct ArrangementRoutes: Sendable {
                     lost: RebuildRequest(request.body).lost ?? [], timeout: request.timeout)
                 return .body(RebuildInfo(settingsKept: isKept))
             },
-            route("POST", "/v1/cluster/maintenance", needs: .change) { request in
+            HTTPRoute("POST", "/v1/cluster/maintenance", needs: .change) { request in
                 let body = try MaintenanceRequest(request.body)
                 try await cluster.setMaintenance(
                     of: body.nodeId, body.enabled, timeout: request.timeout)

@@ -248,10 +248,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                 if case .node = client { fault.forwardTarget = .anyHolder }
                 throw fault
             }
-            switch client {
-            case .socket: if route.options.contains(.nodesOnly) { throw .notFound("no such path") }
-            case .node: if route.isStreamed { throw HTTPRoute.unforwardable }
-            }
+            if case .node = client, route.isStreamed { throw HTTPRoute.unforwardable }
             (self.request, span) = (request, TraceSpan.start(stream.head, route))
             if route.options.contains(.streamedBody) { return try streamBody() }
             try request.checkBodyLength(stream.head)

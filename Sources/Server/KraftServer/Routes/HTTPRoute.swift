@@ -12,8 +12,6 @@ public final class HTTPRoute: Sendable {
         /// The handler looks at `If-…` and `Content-Range` itself. Other routes refuse such
         /// requests, since to ignore a condition could overwrite what the client wants to keep.
         public static let conditions = Options(rawValue: 1)
-        /// Only other nodes of the cluster may ask. Clients are told that there is no such path.
-        public static let nodesOnly = Options(rawValue: 2)
         /// The handler's task is cancelled when the client stops sending or goes, and when the
         /// server stops. Use it only if all of the route's requests wait: they
         /// have no latency sample, and a full port may close their connections.

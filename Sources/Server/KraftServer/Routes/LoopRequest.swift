@@ -39,12 +39,6 @@ public struct LoopRequest {
     /// Where a node's HTTP port is; nil if that isn't known.
     public func address(of node: NodeID) -> String? { connection.port.address(of: node) }
 
-    /// The error for a feature that needs a later format than the cluster uses, as during a rolling
-    /// upgrade. Nil if the feature can be used.
-    public func rejection(to feature: String, of format: FormatVersion) -> KraftError? {
-        connection.port.driver.rejection(to: feature, of: format)
-    }
-
     /// Answers the request.
     public func answer(_ answer: HTTPAnswer) { connection.answer(answer) }
 

@@ -24,8 +24,6 @@ public struct ServerRequest: Sendable {
     public internal(set) var identity: AccessIdentity?
     /// Whether the request came over TLS.
     public internal(set) var isEncrypted = false
-    /// Whether the next node should treat the request as if a client had sent it.
-    var goesToEarlierNode = false
     /// Nil for a request that this node has made itself.
     private(set) var head: HTTPHead?
     var pattern: PathPattern?
@@ -128,7 +126,7 @@ public struct ServerRequest: Sendable {
     func bytes(timeout: Duration, from node: NodeID) -> [UInt8]? {
         var fields = forwardedHeaders.map { (name: $0.name, value: $0.value) }
         fields += TraceContext.current?.fields.map { (name: $0, value: $1) } ?? []
-        if !goesToEarlierNode { fields.append((ServerRequest.forwardedHeader, "\(node)")) }
+        fields.append((ServerRequest.forwardedHeader, "\(node)"))
         let head = HTTPRequestHead.bytes(
             method, target(timeout: timeout), host: "kraft",
             fields: fields,

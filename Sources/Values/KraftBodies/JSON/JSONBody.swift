@@ -94,7 +94,7 @@ package struct OrNull<Value: Codable & Equatable & Sendable>: Codable, Equatable
 }
 
 extension KeyedDecodingContainer {
-    /// Earlier versions may not send the field at all.
+    /// A missing field counts as null.
     package func decode<Value>(_: OrNull<Value>.Type, forKey key: Key) throws -> OrNull<Value> {
         OrNull(wrappedValue: try decodeIfPresent(Value.self, forKey: key))
     }
