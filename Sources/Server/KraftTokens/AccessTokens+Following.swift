@@ -2,13 +2,6 @@ import KraftMultiRaft
 import Logging
 import Synchronization
 
-/// When to check again for tokens that lack a signing key: once the tokens' digest differs from
-/// `digest`, or at `nextCheck`.
-private struct SigningKeyCompletion {
-    var digest: UInt64?
-    var nextCheck: ContinuousClock.Instant = .now
-}
-
 /// Keeps this node's copy of the tokens (`known`) up to date, by polling the Raft group that stores
 /// them. `freshness` records when a poll last succeeded. A node whose copy is stale may have missed
 /// a revocation, so its gate, which authorizes requests, refuses writes.
@@ -78,31 +71,6 @@ extension AccessTokens {
             known.replace(by: contents)
         }
         freshness.confirm(readAt: start)
-    }
-
-    /// Whether all nodes can decode tokens with signing keys, which verify AWS signatures.
-    var storesSigningKeys: Bool {
-        get async {
-            let isAllowed = await kraft?.onDriver { driver in
-                driver.rejection(to: "signing keys", of: .withSigningKeys) == nil
-            }
-            return isAllowed ?? false
-        }
-    }
-
-    /// Adds signing keys to tokens that were created without one. A key can be derived only while
-    /// the admin token that the token was made with is still in the file.
-    private func addSigningKeys(_ completion: inout SigningKeyCompletion, timeout: Duration) async {
-        guard completion.digest != known.digest || completion.nextCheck <= .now,
-            let keyspace = state.withLock({ $0.keyspace }), await storesSigningKeys
-        else { return }
-        (completion.digest, completion.nextCheck) = (known.digest, .now + .seconds(10))
-        let keys = known.idsWithoutSigningKey.lazy.compactMap { id in
-            self.signingKey(of: id).map { TokenList.SigningKey(id: id, key: $0) }
-        }
-        let some = Array(keys.prefix(1_000))
-        guard !some.isEmpty else { return }
-        _ = try? await keyspace.propose(.addSigningKeys(some), timeout: timeout)
     }
 
     /// Waits until `run` has opened the tokens' group.

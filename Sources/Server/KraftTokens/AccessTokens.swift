@@ -149,13 +149,11 @@ public final class AccessTokens: Sendable {
             expiresUnixMilliseconds: lifetime.map {
                 EventLoop.wallClockMilliseconds + $0.wholeMilliseconds
             })
-        var token = StoredToken(
+        let token = StoredToken(
             description: description, salt: salt,
-            hash: Cryptography.sha256(Array(issued.token.utf8)))
+            hash: Cryptography.sha256(Array(issued.token.utf8)),
+            signingKey: StoredToken.signingKey(secret: issued.secret))
         let keyspace = try await keyspace(until: deadline)
-        if await storesSigningKeys {
-            token.signingKey = StoredToken.signingKey(secret: issued.secret)
-        }
         guard try await keyspace.propose(.add(token), timeout: deadline.timeLeft) else {
             throw KraftError(.conflict, "there are too many tokens: revoke some")
         }

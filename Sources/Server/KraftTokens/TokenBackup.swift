@@ -60,11 +60,9 @@ extension AccessTokens {
     ) async throws(KraftError) -> Int {
         let now = EventLoop.wallClockMilliseconds
         var ids = Set(try await stored(until: deadline).map(\.description.id))
-        let keepsSigningKeys = await storesSigningKeys
         var commands: [TokenList.Command] = []
         for item in saved where item.expiresUnixMs ?? .max > now {
-            var token = try StoredToken(item, now: now)
-            if !keepsSigningKeys { token.signingKey = nil }
+            let token = try StoredToken(item, now: now)
             if ids.insert(item.id).inserted { commands.append(.add(token)) }
         }
         guard ids.count <= TokenList.countLimit else {

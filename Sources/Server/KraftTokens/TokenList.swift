@@ -21,8 +21,8 @@ struct StoredToken: Hashable, Codable, BinaryCodable, Sendable {
     var salt: [UInt8]
     /// The hash of the whole token.
     var hash: [UInt8]
-    /// The key that verifies AWS signatures. It doesn't reveal the secret. Nil before
-    /// `FormatVersion.withSigningKeys`.
+    /// The key that verifies AWS signatures. It doesn't reveal the secret. Nil in an old token,
+    /// until `SigningKeyCompletion` adds it.
     var signingKey: [UInt8]?
 
     /// The first key of Signature Version 4 is longer than a block of SHA-256, so HMAC uses the
@@ -32,11 +32,6 @@ struct StoredToken: Hashable, Codable, BinaryCodable, Sendable {
     }
 }
 
-extension FormatVersion {
-    /// The first version of the disk and wire formats in which tokens have signing keys.
-    static var withSigningKeys: FormatVersion { FormatVersion(5) }
-}
-
 /// The state machine of the Raft group that stores a cluster's access tokens, by id. `AccessTokens`
 /// proposes its commands. Each node polls it with the digest of its own copy, and gets all tokens
 /// only if they have changed.
@@ -44,8 +39,7 @@ struct TokenList: RecordStateMachine {
     enum Command: Codable, BinaryCodable {
         case add(StoredToken)
         case remove(id: String)
-        /// For tokens from before `FormatVersion.withSigningKeys`. A key whose token was removed is
-        /// ignored.
+        /// Completes old tokens. A key whose token was removed is ignored.
         case addSigningKeys([SigningKey])
     }
 
