@@ -161,6 +161,22 @@ path ~ /^Sources\/(Values|Runtime|Server)\// && target != "KraftClient" && code 
         fail("service-name", "a lower floor names no service: let the service supply it")
 }
 
+# A running node has format 8 or a later one. Comments count too, also across the end of a line.
+path ~ /^Sources\// && path !~ /\/OldFormats\// {
+    text = $0
+    if (FNR == 1) text = path " " text
+    else if (endsWithFormat) sub(/^ *\/\/+/, "format", text)
+    endsWithFormat = $0 ~ /[Ff]ormats?$/
+    if (text ~ /FormatVersion\(([a-zA-Z]+: )?[0-7]\)/ \
+        || text ~ /[Ff]ormats? ?[2-7]($|[^0-9.]|\.($|[^0-9]))/)
+        fail("old-format", "only a folder called OldFormats speaks of a format below 8")
+}
+
+path ~ /^Sources\// && (FNR == 1 && path ~ /\/Deprecated\.swift$/ \
+    || code ~ /@available\(\*, deprecated/ || code ~ /^ *\*, deprecated/) {
+    fail("old-format", "nothing stays only so that old programs build: delete it")
+}
+
 target == "KraftControl" {
     if (code ~ /Task(\.detached)? *[({]|Task\.sleep/ && code !~ /[A-Za-z]Task/ \
         || code ~ /(Clock|[ (])\.now($|[^A-Za-z])/)
