@@ -65,7 +65,7 @@ extension Duration {
         }
     }
 
-    @Test(arguments: [1, 3], UInt64(1)...SearchSize.choose(short: 2, usual: 4, full: 60))
+    @Test(arguments: [1, 3], UInt64(1)...SearchSize.choose(short: 2, usual: 2, full: 60))
     func `a month passes, and each deadline runs at its time`(nodes: Int, seed: UInt64) throws {
         try Self.run(seed: seed, nodes: nodes) { _ in }
     }

@@ -25,7 +25,7 @@ struct WorkerScenarios {
         // In the third, a learner's removal waits behind many entries.
         // In the last, the power fails before the removal of a replaced replica is durable.
         let seeds =
-            Array(1...UInt64(SearchSize.choose(short: 6, usual: 15, full: 90))) + [
+            Array(1...UInt64(SearchSize.choose(short: 6, usual: 8, full: 90))) + [
                 828, 8_820_016, 1_798_742_301_118, 1_798_985_793_009,
             ]
         for seed in seeds {

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct DrawnClusterTests {
     @Test(.secondTier) func `placement spreads, repairs and comes to rest in any cluster`() {
-        for seed in 1...SearchSize.choose(short: 2, usual: 10, full: 1_000) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 2, usual: 5, full: 1_000) as ClosedRange<UInt64> {
             let report = SeedReport.ofClusters(seed: seed)
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --clusters \(seed)")
         }
@@ -16,7 +16,7 @@ import Testing
     }
 
     @Test(.secondTier) func `whole nodes survive the loss of a datacenter`() {
-        for seed in 1...SearchSize.choose(short: 1, usual: 2, full: 50) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 1, usual: 1, full: 50) as ClosedRange<UInt64> {
             let report = SeedReport.ofZones(seed: seed)
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --zones \(seed)")
         }

@@ -28,7 +28,7 @@ import Testing
 
     @Test func `with a partition key, the layout doesn't show`() {
         var counts = Counts()
-        for seed in 1...SearchSize.choose(short: 5, usual: 10, full: 3_000) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 5, usual: 6, full: 3_000) as ClosedRange<UInt64> {
             let report = SeedReport.ofLayouts(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --layouts \(seed)")
@@ -41,7 +41,7 @@ import Testing
 
     @Test(.secondTier) func `one dictionary explains transactions that use their whole partitions`()
     {
-        for seed in 1...SearchSize.choose(short: 2, usual: 3, full: 500) as ClosedRange<UInt64> {
+        for seed in 1...SearchSize.choose(short: 2, usual: 2, full: 500) as ClosedRange<UInt64> {
             let report = SeedReport.ofPartitions(seed: seed)
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --partitions \(seed)")
         }

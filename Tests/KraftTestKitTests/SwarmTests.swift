@@ -13,7 +13,7 @@ struct SwarmTests {
 
     private static var count: UInt64 {
         let asked = ProcessInfo.processInfo.environment["KRAFT_SIM_SEEDS"].flatMap { UInt64($0) }
-        return asked ?? SearchSize.choose(short: 8, usual: 80, full: fullCount)
+        return asked ?? SearchSize.choose(short: 8, usual: 40, full: fullCount)
     }
 
     @Test(

@@ -7,7 +7,7 @@ enum SearchSize: String {
     case short
     /// For `make test-all`.
     case usual
-    /// For `make test-release` and `make soak`.
+    /// For the release's checks and `make soak`.
     case full
 
     static let current: SearchSize = {

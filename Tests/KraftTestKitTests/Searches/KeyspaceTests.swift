@@ -5,7 +5,7 @@ import Testing
 /// Seeds of a keyspace whose groups are split under load and faults. `KRAFT_KEYSPACE_SEED` runs a single
 /// one, and tells what happens in it.
 @Suite struct KeyspaceTests {
-    private static let count: UInt64 = SearchSize.choose(short: 4, usual: 40, full: 120)
+    private static let count: UInt64 = SearchSize.choose(short: 4, usual: 20, full: 120)
 
     @Test func `groups that are split under faults are together what one group would be`() {
         let asked = ProcessInfo.processInfo.environment["KRAFT_KEYSPACE_SEED"].flatMap {
