@@ -1,5 +1,5 @@
 // Counts the allocations of a process that preloads this library. It needs glibc.
-// `make bench-allocations` preloads it into kraft-bench, whose nodes look for `kraft_allocations`.
+// scripts/bench-allocations preloads it into kraft-bench, whose nodes look for `kraft_allocations`.
 
 #include <errno.h>
 #include <stdatomic.h>

@@ -80,4 +80,5 @@ def caption(machine: Mapping[str, Any], rounds: int) -> str:
     return (
         f"Three nodes with durable logs and default settings share {machine.get('cores')} cores"
         f" with their clients ({machine.get('cpu')}).\n"
-        f"The figures are medians of {rounds} rounds, and `make bench-readme` prints them.")
+        f"The figures are medians of {rounds} rounds, "
+        "and `make bench-peers ONLY=readme` prints them.")

@@ -35,8 +35,6 @@ SNAPSHOT_GAP_SECONDS = 3
 # It stands for the default of five minutes.
 REPLACE_AFTER_MS = 10_000
 SHOWN_FAULTS = 20
-# Releases before 0.6.0 refuse a request that waits at a replica while that replica is moved away.
-RELEASED_FAULT = "the group is stopped on this node"
 
 
 class Life:
@@ -49,10 +47,8 @@ class Life:
         self.load = CheckedLoad(self.machines.endpoints, self.faults)
 
     def write_file(self):
-        """Puts the image into the file, and leaves out an old `replicas`, as the README says."""
+        """Puts the image into the file, as the README says."""
         text = re.sub(r"image: \S+", f"image: {self.image}", self.file.read_text())
-        if self.file != FILE:
-            text = re.sub(r"(?m)^  replicas: .*", "", text)
         Path("statefulset.yaml").write_text(text)
 
     def apply(self):
@@ -247,11 +243,6 @@ class Life:
         value = self.pods[1].execute("kraft-node kv get greeting --url https://127.0.0.1:8001")
         expect(value.strip() == "hello", f"the pods keep TLS and the value, not {value}")
 
-    def excuse_released_faults(self):
-        for fault in [fault for fault in self.faults if RELEASED_FAULT in fault]:
-            print(f"statefulset: a known fault of the earlier release: {fault}")
-            self.faults.remove(fault)
-
     def check(self):
         self.load.read_all()
         self.repeat("kraft-node explain")
@@ -296,19 +287,12 @@ def take_snapshot(pod):
         pod.process.send_signal(signal.SIGCONT)
 
 
-def has_released_fault(executable):
-    version = re.search(r"(\d+)\.(\d+)\.\d+", run(executable, "--version"))
-    return not version or (int(version[1]), int(version[2])) < (0, 6)
-
-
-def play(life, phases, is_first_faulty):
+def play(life, phases):
     # `secure` deletes the cluster whose writes are checked.
     for phase in sorted(["found", *phases, "check"], key=lambda phase: phase == "secure"):
         started, count = time.monotonic(), len(life.load.latencies_seconds)
         try:
             getattr(life, phase)()
-            if is_first_faulty and life.image == "first":
-                life.excuse_released_faults()
             expect(not life.faults, f"no request or probe fails, but {len(life.faults)} did")
         except Failure as failure:
             print(*life.faults[:SHOWN_FAULTS], sep="\n")
@@ -320,7 +304,7 @@ def play(life, phases, is_first_faulty):
         print(f"statefulset: {phase}: {time.monotonic() - started:.0f} s, "
               f"{len(latencies)} requests, the slowest took {max(latencies, default=0):.1f} s")
     print(f"summary: statefulset: Kubernetes {life.api.version}: found, {', '.join(phases)}: "
-          f"{len(life.load.latencies_seconds)} requests, 0 failed at this version; "
+          f"{len(life.load.latencies_seconds)} requests, 0 failed; "
           f"{len(life.load.acknowledged)} writes, 0 lost")
     return True
 
@@ -350,7 +334,7 @@ def main():
     os.environ["PATH"] = images["current"]
     with Processes(folder) as processes:
         life = Life(ControlPlane(processes, options.kubernetes), processes, images, first_file)
-        has_passed = play(life, options.phases, has_released_fault(first))
+        has_passed = play(life, options.phases)
         life.machines.stop()
         if options.logs:
             os.makedirs(options.logs, exist_ok=True)

@@ -1,8 +1,12 @@
 #!/usr/bin/env -S python3 -B
-"""Tests scripts/build, and how scripts/jobs.py counts a skipped step."""
+"""Tests scripts/build, and how scripts/jobs.py counts a skipped step.
+
+No outcome depends on how fast the machine is: each limit is either zero or out of reach.
+"""
 
 import contextlib
 import io
+import math
 import os
 import signal
 import subprocess
@@ -23,25 +27,32 @@ import PackageDescription
 let package = Package(
     name: "two", targets: [.target(name: "First"), .target(name: "Last", dependencies: ["First"])])
 """
+# Runs a command as scripts/build does, but gives it as long as it needs to save its state.
+SUPERVISE = """
+import math, sys
+from builds.supervisor import Limits, Supervisor
+sys.exit(Supervisor(sys.argv[1:], Limits(stop_seconds=math.inf)).run())
+"""
 
 
 def supervise(script, **limits):
     """Returns the status and the output of a shell script that stands in for a build."""
     output = io.StringIO()
+    limits = Limits(report_seconds=0, stop_seconds=math.inf, **limits)
     with contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):
-        status = Supervisor(["sh", "-c", script], Limits(report_seconds=0.1, **limits)).run()
+        status = Supervisor(["sh", "-c", script], limits).run()
     return status, output.getvalue()
 
 
 class BuildTests(unittest.TestCase):
     def test_a_build_that_does_nothing_is_given_up(self):
-        status, output = supervise("echo '[7/9] Compiling'; sleep 3600; exit 1", idle_seconds=1)
+        status, output = supervise("echo '[7/9] Compiling'; sleep 3600; exit 1", idle_seconds=0)
         self.assertEqual(status, 124)
-        self.assertIn("it has done nothing for 1 s", output)
+        self.assertIn("it has done nothing for 0 s", output)
 
     def test_a_compiler_that_never_ends_is_given_up(self):
         script = "echo '[7/9] X'; sh -c 'while :; do :; done' -module-name Endless; exit 1"
-        status, output = supervise(script, step_cpu_seconds=0.5)
+        status, output = supervise(script, step_cpu_seconds=0)
         self.assertEqual(status, 124)
         self.assertIn("7 steps are done; compiling Endless", output)
         self.assertIn("Endless has taken", output)
@@ -54,7 +65,9 @@ class BuildTests(unittest.TestCase):
     def test_a_compiler_whose_parent_has_ended_is_stopped_too(self):
         with tempfile.NamedTemporaryFile("r") as saved:
             # Like SwiftPM, the shell waits until nobody has the other end of a pipe.
-            supervise(f"x=$(sleep 60 &); echo saved >{saved.name}", idle_seconds=1)
+            # It asks the supervisor to stop once the orphan exists.
+            status, _ = supervise(f"x=$( (sleep 3600 &); kill $PPID); echo saved >{saved.name}")
+            self.assertEqual(status, 128 + signal.SIGTERM)
             self.assertEqual(saved.read(), "saved\n")
 
     def test_times_of_linux_and_macos_are_read(self):
@@ -70,8 +83,9 @@ class BuildTests(unittest.TestCase):
             # This takes minutes to compile, so the signal arrives in time.
             types = (f"public struct S{n}: Codable {{ var a: String }}\n" for n in range(5000))
             (package / "Sources/Last/B.swift").write_text("".join(types))
-            command = [SCRIPTS / "build", "-c", "release", "--package-path", folder]
-            with subprocess.Popen(command, start_new_session=True) as build:
+            flags = ["-debug-info-format", "none", "-c", "release", "--package-path", folder]
+            command = [sys.executable, "-B", "-c", SUPERVISE, "swift", "build", *flags]
+            with subprocess.Popen(command, cwd=SCRIPTS, start_new_session=True) as build:
                 while not any("-name Last" in each.command for each in process_tree(build.pid)):
                     self.assertIsNone(build.poll())
                     time.sleep(0.3)
@@ -81,7 +95,7 @@ class BuildTests(unittest.TestCase):
             [stamp] = package.glob(".build/*/release/First.build/*.d")
             compiled = stamp.stat().st_mtime_ns
             (package / "Sources/Last/B.swift").write_text("public let b = 2")
-            subprocess.run(command, check=True)
+            subprocess.run(command, cwd=SCRIPTS, check=True)
             self.assertEqual(stamp.stat().st_mtime_ns, compiled)
 
 

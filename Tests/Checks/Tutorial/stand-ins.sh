@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Stand-ins for the commands that would build Kraft again. ROOT is the clone, and BUILD has its
-# modules. `make tutorial` runs the real commands.
+# modules. `make release-checks ONLY=tutorial` runs the real commands.
 
 # The tests can't run themselves, and they have their own test of the demo.
 make() { command make --dry-run "$@"; }
