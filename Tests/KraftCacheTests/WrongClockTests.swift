@@ -28,11 +28,10 @@ private final class StoreAhead {
     let simulation: Simulation<KeyValueStore>
     private let key: KeyValueStore.Key
 
-    init(seconds: Int, nodes: Int, restarts: Bool, format: FormatVersion = .newest) throws {
+    init(seconds: Int, nodes: Int, restarts: Bool) throws {
         key = try #require(KeyValueStore.Key("k"))
         var options = SimulationOptions()
         options.snapshots.entryLimit = 20
-        options.firstFormat = format
         simulation = Simulation(seed: 1, nodes: nodes, groups: ["g"], options: options) { _ in
             KeyValueStore()
         }
@@ -111,19 +110,15 @@ struct WrongClockTests {
         #expect((101..<300).contains(try #require(lead) - #require(logged)))
     }
 
-    @Test(arguments: [7, 8])
-    func `a time that was named while the clocks were behind follows them from format 8 on`(
-        format: Int
-    ) throws {
-        let store = try StoreAhead(
-            seconds: 0, nodes: 3, restarts: false, format: FormatVersion(.init(format)))
+    @Test func `a time that was named while the clocks were behind follows them`() throws {
+        let store = try StoreAhead(seconds: 0, nodes: 3, restarts: false)
         store.setClocks(by: -7_200, restarts: false)
         let end: GroupTime = store.simulation.wallClock + .seconds(5)
         store.put(.at(end))
         store.setClocks(by: 7_200, restarts: false)
         store.simulation.run(for: .seconds(3))
         // Nobody has read the key.
-        #expect(store.simulation.machine(of: "g", on: 1)?.keyCount == (format == 8 ? 0 : 1))
+        #expect(store.simulation.machine(of: "g", on: 1)?.keyCount == 0)
     }
 
     @Test(arguments: [("right", "ahead"), ("ahead", "right")])

@@ -107,18 +107,15 @@ struct PreconditionTests {
         }
     }
 
-    @Test func `a node of format 3 is asked with if_version, and its answer gets a tag`() throws {
+    @Test func `a condition on one version becomes if_version`() throws {
         for (field, version) in [(#"If-Match: "5""#, "5"), ("If-None-Match: *", "0")] {
             let head = TestRoutes.head("PUT /v1/kv/k", [field])
             let call = try #require(try TestRoutes.call(head))
             let passed = call.request
-            if case .guardedWrite = call.work { Issue.record("\(field) needs format 4") }
+            if case .guardedWrite = call.work { Issue.record("\(field) is guarded") }
             #expect(passed.parameters["if_version"] == version)
             #expect(passed.forwardedHeaders.map { "\($0.name): \($0.value)" } == [field])
         }
-        var answer = HTTPAnswer(body: Array(#"{"group":"g","index":9,"version":7}"#.utf8))
-        answer.addMissingTag()
-        #expect(answer.header("ETag") == #""7""#)
     }
 
     @Test func `a JSON field that stands twice is refused with its path`() throws {

@@ -76,7 +76,7 @@ import Testing
         let put = Store.Command.put(
             "http", value: [], ifVersion: .zero, expiry: .after(milliseconds: 9_000))
         var marked = encoded(put)
-        put.markLock(in: &marked)
+        put.markLock(in: &marked, isLasting: false)
         let lock: EditFlags = [.ifMissing, .isLock]
         _ = store.encodedReplies(
             to: [
@@ -113,7 +113,7 @@ import Testing
                 key, value: Array(repeating: 1, count: count), ifVersion: isLock ? .zero : nil,
                 expiry: .after(milliseconds: 9_000))
             var bytes = encoded(command)
-            command.markLock(in: &bytes, isLasting: true)
+            command.markLock(in: &bytes)
             return bytes
         }
         var store = filled()
@@ -216,5 +216,13 @@ import Testing
             }
             kept = (store, model)
         }
+    }
+}
+
+extension KeyValueStore.Command {
+    /// A lock that isn't lasting is one of format 4, whose command lacks the highest flag.
+    func markLock(in encoded: inout [UInt8], isLasting: Bool) {
+        markLock(in: &encoded)
+        if !isLasting, encoded.count > 1, encoded[1] & 64 != 0 { encoded[1] &= 127 }
     }
 }

@@ -38,10 +38,8 @@ struct LocalRedis: ~Copyable {
     /// The groups that have keys, if these aren't all.
     var holders: (() -> RedisGroups)?
 
-    init(groups: Int = 1, isUpgraded: Bool = true, isOrdered: Bool = true) {
+    init(groups: Int = 1, isOrdered: Bool = true) {
         stores = (0..<groups).map { KeyValueStore(tableSeed: UInt64($0) &* 7_919) }
-        (stream.isUpgraded, stream.hasLoggedReads) = (isUpgraded, isUpgraded)
-        (stream.hasHolds, stream.hasNamedTimes) = (isUpgraded, isUpgraded)
         stream.ordersAcrossGroups = isOrdered
     }
 
@@ -53,7 +51,6 @@ struct LocalRedis: ~Copyable {
 
     var isEnding: Bool { mutating get { stream.isEnding } }
     var queuedByteCount: Int { mutating get { stream.queuedByteCount } }
-    mutating func useFormat6() { stream.canRepeatFlushes = false }
     mutating func giveUpQueue() { stream.giveUpQueue() }
     var keyCount: Int { stores.reduce(0) { $0 + $1.keyCount } }
 

@@ -206,15 +206,6 @@ final class ListInterpreter: RedisInterpreter {
         }
         check(&server, ["PING": "+PONG|"])
     }
-
-    @Test func `while older nodes are in the cluster, nothing is sent that they can't read`() {
-        var server = LocalRedis(isUpgraded: false)
-        #expect(server.receive("SELECT 1\r\n").hasPrefix("-ERR conflict"))
-        #expect(server.receive("RENAME a b\r\n").hasPrefix("-ERR conflict"))
-        check(&server, ["SET a 1 NX PX 5000": "+OK|"])
-        server.beforeRun = { stores in #expect(!stores[0].eviction(perMille: 1_000).isEmpty) }
-        check(&server, ["PING": "+PONG|"])
-    }
 }
 
 extension KeyValueStore {

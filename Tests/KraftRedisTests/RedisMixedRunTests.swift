@@ -20,12 +20,6 @@ struct RedisMixedRunTests {
         #expect(server.runCount == 2 && server.entryCount == 1)
     }
 
-    @Test func `they stay out of the log until all nodes can apply them`() {
-        var server = LocalRedis(isUpgraded: false)
-        #expect(server.pipeline("INCR a|GET a|INCR a") == ":1|$1|1|:2|")
-        #expect(server.runCount == 3)
-    }
-
     @Test func `a long value is read before the writes behind it, which take effect once`() {
         var server = LocalRedis(groups: 2, isOrdered: false)
         _ = server.pipeline("SET c \(long)")

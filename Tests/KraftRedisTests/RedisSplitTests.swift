@@ -55,14 +55,6 @@ struct RedisSplitTests {
         #expect(server.transactionCount == 2)
     }
 
-    @Test func `before format 7, a flush that has emptied a group isn't repeated`() {
-        var server = filled()
-        server.useFormat6()
-        server.callsBeforeSplit = 5
-        #expect(server.pipeline("FLUSHDB").hasPrefix("-UNKNOWNOUTCOME some keys may be left"))
-        #expect(server.pipeline("FLUSHDB|DBSIZE") == "+OK|:0|")
-    }
-
     @Test func `nobody sees the keys that a flush has removed before it ends, wherever they move`()
     {
         func apply(_ step: FlushHold.Step, to store: inout KeyValueStore) {

@@ -140,16 +140,11 @@ struct RedisTransactionTests {
         }
     }
 
-    @Test(
-        "a lock that is in the way of all keys isn't in the way of the next command",
-        arguments: [true, false])
-    func lockBesideAllKeys(isUpgraded: Bool) {
-        var server = LocalRedis(groups: 2, isUpgraded: isUpgraded)
-        let doubt = isUpgraded ? "" : "UNKNOWNOUTCOME some keys may be left: "
+    @Test("a lock that is in the way of all keys isn't in the way of the next command")
+    func lockBesideAllKeys() {
+        var server = LocalRedis(groups: 2)
         lock("k4", in: 1, of: &server)
-        #expect(
-            server.receive("FLUSHDB\r\nINCR k6\r\n")
-                == "-\(doubt)ERR locked\r\n:1\r\n")
+        #expect(server.receive("FLUSHDB\r\nINCR k6\r\n") == "-ERR locked\r\n:1\r\n")
     }
 
     @Test("of the commands that were sent together, only those on locked keys have to wait")
@@ -214,21 +209,6 @@ struct RedisTransactionTests {
         }
     }
 
-    @Test("more keys than a transaction can have aren't locked, even if they change all the time")
-    func restlessKeys() {
-        var server = LocalRedis(groups: 2, isUpgraded: false)
-        server.beforeRun = { stores in
-            var edits = EditWriter()
-            Array("a".utf8).withUnsafeBytes { edits.add(.increment, key: $0, number: 1) }
-            var replies = ByteWriter()
-            let context = ApplyContext(index: LogIndex(1), time: .zero)
-            _ = edits.bytes.withUnsafeBytes { stores[1].applyEdits($0, at: context, &replies) }
-        }
-        let answer = server.receive("MGET b\(String(repeating: " a", count: 1_100))\r\n")
-        #expect(answer == "-TRYAGAIN the keys are changing all the time\r\n")
-        #expect(server.runCount == 1_001 && server.transactionCount == 0)
-    }
-
     @Test("a command with very many keys is refused, because the others would have to wait")
     func veryManyKeys() {
         var server = LocalRedis(groups: 2)
@@ -276,12 +256,11 @@ struct RedisTransactionTests {
         #expect(server.receive("UNWATCH\r\nMULTI\r\nEXEC\r\n").hasSuffix("*0\r\n"))
     }
 
-    @Test(
-        "the queue is bounded, more tightly until all nodes are upgraded", arguments: [true, false])
-    func bounds(isUpgraded: Bool) {
+    @Test("the queue is bounded")
+    func bounds() {
         let tooLarge = "-ERR too_large"
-        let (parts, keys, mebibytes) = isUpgraded ? (262_144, 65_536, 32) : (1_024, 1_024, 4)
-        var server = LocalRedis(groups: 2, isUpgraded: isUpgraded)
+        let (parts, keys, mebibytes) = (262_144, 65_536, 32)
+        var server = LocalRedis(groups: 2)
         _ = server.receive("MULTI\r\n")
         let commands = server.receive(String(repeating: "PING\r\n", count: parts + 1))
         #expect(commands.utf8.dropFirst(9 * parts).starts(with: tooLarge.utf8))

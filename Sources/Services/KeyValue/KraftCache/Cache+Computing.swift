@@ -2,11 +2,6 @@ import KraftKeyValue
 import KraftKeyValueCalls
 import KraftMultiRaft
 
-extension FormatVersion {
-    /// The first format in which the key-value store has claims.
-    fileprivate static var withClaims: FormatVersion { FormatVersion(6) }
-}
-
 /// Computes missing values. Each caller that misses claims the key in its group, and gets a token
 /// that is valid until the key's next write. Only callers with the same token share a computation,
 /// and the group stores the result only if the token is still valid.
@@ -22,7 +17,7 @@ extension Cache {
     /// value, all return the one that was stored first.
     ///
     /// If any node deletes or writes the key during a computation, the result isn't stored, and
-    /// later calls don't share it. This needs a cluster of format 6. The computed value is also
+    /// later calls don't share it. The computed value is also
     /// returned without being stored if it is too large, or if the cache is full.
     ///
     /// - Parameter key: The key.
@@ -41,7 +36,7 @@ extension Cache {
         }
         shared.counts.note(hits: 0, misses: 1)
         for _ in 0..<Cache.claimAttemptLimit {
-            let token: LogIndex?
+            let token: LogIndex
             do throws(KraftError) {
                 token = try await claim(key, replacing: found?.version ?? .zero)
             } catch {
@@ -62,22 +57,17 @@ extension Cache {
         return try await compute()
     }
 
-    /// Returns the token of the key's claim; nil if the cluster's format has no claims.
+    /// Returns the token of the key's claim.
     private func claim(_ name: String, replacing version: LogIndex) async throws(KraftError)
-        -> LogIndex?
+        -> LogIndex
     {
         let key = try KeyBytes(checking: name)
-        do throws(KraftError) {
-            return try await propose(claim: ClaimCommand.claim(key, replacing: version), on: key)
-        } catch {
-            guard error.code == .notImplemented else { throw error }
-            return nil
-        }
+        return try await propose(claim: ClaimCommand.claim(key, replacing: version), on: key)
     }
 
     /// Computes a value and tries to store it. Returns the bytes for all callers that share the token.
     private func fill<Value: CacheValue>(
-        _ name: String, token: LogIndex?, expiry: KeyValueStore.Expiry,
+        _ name: String, token: LogIndex, expiry: KeyValueStore.Expiry,
         _ compute: @Sendable () async throws -> Value
     ) async throws -> [UInt8] {
         // An earlier computation may have ended since the claim.
@@ -87,14 +77,8 @@ extension Cache {
         guard value.count <= KeyValueStore.valueSizeLimitBytes else { return value }
         do throws(KraftError) {
             let key = try KeyBytes(checking: name)
-            if let token {
-                let put: KeyValueStore.Command = .put(key, value: value, expiry: expiry)
-                _ = try await propose(claim: ClaimCommand.fill(put, token: token), on: key)
-            } else {
-                let version: LogIndex = old?.version ?? .zero
-                _ = try await write(
-                    .put(key, value: value, ifVersion: version, expiry: expiry), nil)
-            }
+            let put: KeyValueStore.Command = .put(key, value: value, expiry: expiry)
+            _ = try await propose(claim: ClaimCommand.fill(put, token: token), on: key)
         } catch {
             if error.code == .full || error.code == .tooLarge { return value }
             guard error.code == .conflict else { throw error }
@@ -104,8 +88,7 @@ extension Cache {
         return value
     }
 
-    /// Proposes a `ClaimCommand`, and returns the token or version of its reply. Throws
-    /// `notImplemented` if the cluster's format has no claims.
+    /// Proposes a `ClaimCommand`, and returns the token or version of its reply.
     private func propose(claim command: [UInt8], on key: KeyBytes) async throws(KraftError)
         -> LogIndex
     {
@@ -113,9 +96,6 @@ extension Cache {
         call.keepsRetrying = true
         let encoded: ReplyBytes = try await call.run(by: keyspace.caller) { [self] in
             guard call.isAwaited else { return }
-            guard keyspace.format >= .withClaims else {
-                return call.failed(KraftError(.notImplemented, "claims need format 6"))
-            }
             keyspace.propose(command, on: key.bytes, timeout: span(nil), call)
         }
         let reply: KeyValueStore.Reply = try encoded.withBytes { bytes throws(KraftError) in

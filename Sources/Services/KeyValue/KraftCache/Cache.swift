@@ -92,8 +92,7 @@ public final class Cache: Sendable {
         KeyValueStore(tableSeed: Environment.randomNumber())
     }
 
-    /// Creates a store into which a backup is read. A backup's claims may have been revoked since, and
-    /// a cluster of an earlier format couldn't read them.
+    /// Creates a store into which a backup is read. A backup's claims may have been revoked since.
     package static func makeStoreForBackup() -> KeyValueStore {
         var store: KeyValueStore = makeStore()
         store.dropsRestoredClaims = true
@@ -231,15 +230,13 @@ public final class Cache: Sendable {
         try command.checkSize()
         var writer = ByteWriter(capacity: 224)
         command.encode(into: &writer)
-        let (bytes, timeout) = (writer.bytes, span(timeout))
+        var marked: [UInt8] = writer.bytes
+        if mayBeLock { command.markLock(in: &marked) }
+        let (bytes, timeout) = (marked, span(timeout))
         let call = AwaitedGroupCall()
         call.keepsRetrying = true
         let encoded: ReplyBytes = try await call.run(by: keyspace.caller) { [keyspace] in
             guard call.isAwaited else { return }
-            var bytes: [UInt8] = bytes
-            if mayBeLock, keyspace.format >= .withStoreEdits {
-                command.markLock(in: &bytes, isLasting: keyspace.format >= .withLastingLocks)
-            }
             keyspace.propose(bytes, on: command.key.bytes, timeout: timeout, call)
         }
         let reply: KeyValueStore.Reply = try encoded.withBytes { bytes throws(KraftError) in

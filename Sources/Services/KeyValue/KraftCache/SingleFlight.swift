@@ -12,7 +12,7 @@ final class SingleFlight: Sendable {
         /// The key's bytes, because different keys may be equal as strings.
         let bytes: [UInt8]
         /// The token of the key's claim, which differs after a deletion.
-        let token: LogIndex?
+        let token: LogIndex
         /// The type of the value.
         let type: ObjectIdentifier
     }

@@ -11,7 +11,7 @@ import RaftCore
 //                   `CommandView`); nothing follows
 
 /// The commands that store a computed value unless its key was written meanwhile: see `ClaimTable`.
-/// They need format 6. A decoded command borrows the log's memory.
+/// A decoded command borrows the log's memory.
 package struct ClaimCommand {
     static let mark: UInt8 = 13
 

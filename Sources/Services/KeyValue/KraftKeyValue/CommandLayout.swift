@@ -4,7 +4,7 @@ import RaftCore
 // How the commands and replies of `KeyValueStore` are encoded.
 //
 // A "lock" here is a key that a client uses as a lock, and that is therefore never evicted
-// (`StoreRecord.Lock`). A "format" is a version of the cluster's disk and wire formats.
+// (`StoreRecord.Lock`).
 //
 // The bytes of a command in the log, little-endian:
 //
@@ -13,13 +13,13 @@ import RaftCore
 //     1       1     flags: bit 0, an if_version follows (put, delete and expire only); bits 1 and
 //                   2, the expiry (put and expire only): 0 never, 1 after, 2 at, 3 unchanged; bits
 //                   3 to 5, when it applies (expire only): the raw value of `ExpiryCondition`; bit
-//                   6, the key is a lock (a put with if_version 0 and `after`; since format 4); bit
-//                   7, with bit 6: the lock is a lasting one (since format 5)
+//                   6, the key is a lock (a put with if_version 0 and `after`); bit 7, with bit 6:
+//                   the lock is a lasting one
 //     2       2     key length, 1...4,096
 //     4       4     value length; 0 for all but put and append
 //     8       8     if_version, when bit 0 of the flags is set
-//     …       8     the expiry in milliseconds, if it is `after` or `at`; since format 8, an `at`
-//                   with `carriedFlag` in its two highest bytes is the end of a time to live
+//     …       8     the expiry in milliseconds, if it is `after` or `at`; an `at` with `carriedFlag`
+//                   in its two highest bytes is the end of a time to live
 //     …       8     by, signed (increment only)
 //     …             the key, then the value; nothing follows
 //
@@ -144,13 +144,12 @@ extension KeyValueStore.Command: BinaryCodable {
     }
 
     /// Sets the lock flag in the command's encoding, so that its key is never evicted. Does nothing
-    /// unless the command puts a missing key with a time to live and a short value. The flag needs
-    /// format 4, and `isLasting` needs format 5.
-    package func markLock(in encoded: inout [UInt8], isLasting: Bool = false) {
+    /// unless the command puts a missing key with a time to live and a short value.
+    package func markLock(in encoded: inout [UInt8]) {
         guard case .put(_, let value, .zero?, .after) = self,
             value.count <= StoreRecord.Lock.valueLimitBytes
         else { return }
-        encoded[1] |= CommandView.lockFlag | (isLasting ? CommandView.lastingFlag : 0)
+        encoded[1] |= CommandView.lockFlag | CommandView.lastingFlag
     }
 
     private func writeHeader(

@@ -5,8 +5,7 @@ import RaftCore
 // entry, and each gets its own reply. This file has their encoding (`EditWriter`, `EditView`),
 // their replies, and how `KeyValueStore` applies them.
 //
-// A key that "is a lock" is never evicted (`StoreRecord.Lock`). A "format" is a version of the
-// cluster's disk and wire formats.
+// A key that "is a lock" is never evicted (`StoreRecord.Lock`).
 //
 // A command of edits is the byte 16, then one or more edits, each little-endian:
 //
@@ -14,20 +13,19 @@ import RaftCore
 //     0       1     operation, see `EditOperation`
 //     1       1     bits 0 to 3: `EditFlags`, but 0 to 2 of an expire are its `ExpiryCondition`;
 //                   bits 4 and 5, for set and expire: the expiry, as in other commands; bit 6, for
-//                   set: the key is a lock (since format 4); bit 7, with bit 6: a lasting one
-//                   (since format 5)
+//                   set: the key is a lock; bit 7, with bit 6: a lasting one
 //     2       2     key length, 1...4,096; 0 for removeAll
 //     4       4     value length; 0 for delete, increment, expire and removeAll
 //     8       4     length of the expected value; 0 without the flag
 //     12      8     by, the offset of an overwrite, or the expiry's milliseconds; for a removeAll
-//                   of one database, its number plus 1 (since format 4); for a read, the
-//                   longest value that it replies (since format 5); otherwise 0
+//                   of one database, its number plus 1; for a read, the longest value that it
+//                   replies; otherwise 0
 //     20      …     the key, the value, the expected value
 //
 // The reply has one part for each edit, see `EditReply`. A read whose value is over its limit
 // replies `omitted` and ends the command: later edits have no effect and no reply.
 //
-// Since format 6, a readExpiry with the number 2 or 3 and a value of 8 bytes belongs to a `KeyHold`.
+// A readExpiry with the number 2 or 3 and a value of 8 bytes belongs to a `KeyHold`.
 // A removeAll with a value of 9 bytes is a `FlushHold.Step`. A readExpiry with the number 4 is a claim.
 
 /// Builds a command of edits, which take effect in order and at one log index. Keys and values are

@@ -5,8 +5,7 @@ import RaftCore
 // the command, and proposes it.
 //
 // The command is, little-endian: the byte 14, then for each key its version (8 bytes), its length
-// (2 bytes) and its bytes. The reply is the number of keys that were removed (4 bytes). Nodes of an
-// earlier release (format 3) can't decode the command.
+// (2 bytes) and its bytes. The reply is the number of keys that were removed (4 bytes).
 
 /// Only the leader knows which keys were used. So it names its victims, and all replicas remove the
 /// same ones.

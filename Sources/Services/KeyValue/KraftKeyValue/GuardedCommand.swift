@@ -51,7 +51,7 @@ package struct VersionCondition: Hashable, Sendable {
 //     …             a command, see `CommandView`; nothing follows
 
 /// A command that takes effect only if its key's version meets a condition. Otherwise the reply is
-/// `conflict`. Nodes of an earlier release (format 3) can't decode it.
+/// `conflict`.
 package struct GuardedCommand: Hashable, Sendable {
     static let mark: UInt8 = 15
 

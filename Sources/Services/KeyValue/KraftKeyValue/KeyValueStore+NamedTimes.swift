@@ -10,20 +10,21 @@ struct StoreClock {
 /// A key expires after a duration or at a named time. The record says which, because the two differ
 /// when the wall clocks are set: a duration keeps its length, and a named time follows the clocks.
 extension KeyValueStore {
-    /// Marks a time in `Expiry.at` as the end of a duration, which another key hands on. Needs format 8.
+    /// Marks a time in `Expiry.at` as the end of a duration, which another key hands on.
     /// The bits are arbitrary, so that no program's time for "never" has them.
     package static var carriedFlag: UInt64 { 0x6B5D << 48 }
 
     @inline(__always)
     var clock: StoreClock { StoreClock(time: time, leadMilliseconds: clockLeadMilliseconds) }
 
-    /// Before format 8, every named time is converted once, and is a duration from then on.
     func expiry(named time: GroupTime) -> RecordTable.Expiry {
         let unmarked: UInt64 = time.milliseconds ^ KeyValueStore.carriedFlag
-        let isCarried: Bool = unmarked < RecordTable.Expiry.limit
-        if keepsNamedTimes, !isCarried { return RecordTable.Expiry(time, isNamed: true) }
-        let end: GroupTime = isCarried ? GroupTime(milliseconds: unmarked) : time
-        return RecordTable.Expiry(end + .milliseconds(clockLeadMilliseconds))
+        guard unmarked >= RecordTable.Expiry.limit else {
+            let end = GroupTime(milliseconds: unmarked)
+            return RecordTable.Expiry(end + .milliseconds(clockLeadMilliseconds))
+        }
+        guard keepsNamedTimes else { return oldExpiry(named: time) }
+        return RecordTable.Expiry(time, isNamed: true)
     }
 
     package func expiresAtNamedTime(_ key: UnsafeRawBufferPointer) -> Bool {

@@ -230,17 +230,20 @@ public struct KeyValueStore: StateMachine, Sendable {
     ///
     /// - `lock`: the kind of lock that the write asks for.
     /// - `valueCount`: the size of the key's value after the write.
-    /// - `keepsLock`: whether a conditional lock stays a lock, as when its holder renews it.
+    /// - `keepsLock`: whether an old, conditional lock stays a lock, as when its holder renews it.
     func expiry(
         _ requested: Expiry, at location: RecordTable.Location?, lock: StoreRecord.Lock = .none,
         valueCount: Int = 0, keepsLock: Bool
     ) -> RecordTable.Expiry {
         let new = expiry(requested, at: location)
-        guard new != .never, new.lock != .conditional else { return new }
-        guard lock == .none, let location else { return new.locking(lock) }
+        guard new != .never else { return new }
+        guard let location else { return new.locking(lock) }
         let old = table.expiry(at: location).lock
-        let stays = old == .lasting ? valueCount <= StoreRecord.Lock.valueLimitBytes : keepsLock
-        return new.locking(stays ? old : .none)
+        guard old != .conditional else {
+            return new.replacingConditionalLock(by: lock, keepsLock: keepsLock)
+        }
+        guard lock == .none else { return new.locking(lock) }
+        return new.locking(valueCount <= StoreRecord.Lock.valueLimitBytes ? old : .none)
     }
 
     func expiry(_ requested: Expiry, at location: RecordTable.Location?) -> RecordTable.Expiry {

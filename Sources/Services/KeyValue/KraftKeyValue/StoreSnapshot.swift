@@ -6,8 +6,7 @@ import RaftCore
 //     offset  size
 //     0       1     version of this layout: 2, or 3 if transactions are under way. 4 is like 3,
 //                   for a store that is sealed before its deletion. Plus 128 if the store has
-//                   claims or flush holds (since format 6). Plus 64 if the group's clock is ahead
-//                   (since format 7)
+//                   claims or flush holds. Plus 64 if the group's clock is ahead
 //     1       8     number of keys
 //     9       8     size of all keys and values
 //     17      8     the store's digest XOR `mix` of the group's time; inverted in version 4
@@ -25,7 +24,7 @@ import RaftCore
 //     6       8     version, above 0
 //     14      8     when it expires on the group's clock (only if it does); plus 2^62 for a lock,
 //                   and 2^61 more for a lasting one (see `StoreRecord.Lock`); plus 2^60 if the time is
-//                   one of the wall clocks (since format 8)
+//                   one of the wall clocks
 //     …             the key, then the value
 //
 // A record is in one piece up to the end of its key; its value may continue in the next ones.

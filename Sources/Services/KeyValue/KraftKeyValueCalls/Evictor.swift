@@ -84,11 +84,9 @@ package final class Evictor: @unchecked Sendable {
     private func tick() {
         guard !keyspace.table.isClosed else { return }
         takeKeysOffLoop()
-        if keyspace.format >= .withEviction {
-            for (route, query) in reads.sorted(by: {
-                ($0.key.group, $0.key.epoch) < ($1.key.group, $1.key.epoch)
-            }) { ask(query, of: route) { _ in } }
-        }
+        for (route, query) in reads.sorted(by: {
+            ($0.key.group, $0.key.epoch) < ($1.key.group, $1.key.epoch)
+        }) { ask(query, of: route) { _ in } }
         (reads, readBytes) = ([:], 0)
         // This node may lead groups that its routing doesn't list, because no request has told it
         // of a split.

@@ -4,8 +4,7 @@ import KraftKeyValue
 // The encoded queries that a group of the key-value store answers. Encoding lets a node send a read
 // to a replica on another node. Redis reads, HTTP reads, range scans and eviction all use them.
 
-/// The first byte of an encoded query of the store. Nodes of an earlier release (format 3) know
-/// `reads` and `page` by these numbers.
+/// The first byte of an encoded query of the store. The numbers are part of the wire format.
 package enum StoreQuery: UInt8 {
     /// `StoreReads` follow.
     case reads = 0
@@ -14,7 +13,7 @@ package enum StoreQuery: UInt8 {
     /// A key follows. The answer is empty if it has no value, and otherwise its version (8 bytes)
     /// and value.
     case get = 5
-    /// From format 4 on. Tells the leader which keys were read, for eviction. The payloads of those
+    /// Tells the leader which keys were read, for eviction. The payloads of those
     /// reads follow. The answer is empty.
     case used = 6
     /// One byte follows: the thousandths of the content to evict. The answer is the eviction

@@ -37,7 +37,7 @@ package struct BootstrapRouting: Equatable, Sendable {
         kind.rawValue + (hashing == .wholeKeys ? BootstrapRouting.wholeKeysSuffix : "")
     }
 
-    /// The same kind and groups, but hashing whole keys, as early releases (format 2) did.
+    /// The same kind and groups, but hashing whole keys, as the oldest clusters do.
     package var withWholeKeys: BootstrapRouting {
         BootstrapRouting(kind: kind, groupCount: groupCount, hashing: .wholeKeys)
     }

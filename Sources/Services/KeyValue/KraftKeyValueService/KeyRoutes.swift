@@ -69,11 +69,6 @@ struct KeyRoutes: Sendable {
             ) {
                 try await openSession($0.parameters, $0.body, $0.deadline)
             },
-            // Nodes of an earlier release (format 3) use this route to change sessions in groups
-            // that they don't hold.
-            HTTPRoute("POST", "/v1/groups/{group}/sessions", needs: .admin, options: .nodesOnly) {
-                try await changeSessions($0.group(), SessionWork($0.body), $0.timeout)
-            },
         ]
     }
 
@@ -95,35 +90,15 @@ struct KeyRoutes: Sendable {
     }
 
     /// Forwards a request for a key to another node over HTTP. Used while this node has no routing
-    /// table, or while the cluster is in format 3.
+    /// table, or if a forwarded request finds no replica here.
     private func forward(_ call: KeyCall) async -> HTTPAnswer {
-        var answer = await HTTPAnswer { () async throws(HTTPFault) in
+        await HTTPAnswer { () async throws(HTTPFault) in
             try await server.forwarding(call.request) {
                 let group = try store.get().router.route(call.work.key.bytes).group
                 var fault = HTTPFault.inGroup(group, .unavailable, "no such group on this node")
                 fault.forwardTarget = .anyHolder
                 throw fault
             }
-        }
-        // A deleted key has no ETag.
-        if call.request.method != "DELETE" { answer.addMissingTag() }
-        return call.preconditions?.applied(to: answer, isRead: call.request.method == "GET")
-            ?? answer
-    }
-
-    private func changeSessions(
-        _ name: GroupName, _ work: SessionWork, _ timeout: Duration
-    ) async throws -> HTTPAnswer {
-        let keyspace = try store.get()
-        do throws(KraftError) {
-            _ = try manager.group(name.string, of: KeyValueStore.self)
-            try await keyspace.change(work.change, in: name, timeout: timeout)
-            return .json([:])
-        } catch {
-            guard error.code == .notFound else { throw error }
-            var fault = HTTPFault.inGroup(name, .unavailable, error.message)
-            fault.forwardTarget = .anyHolder
-            throw fault
         }
     }
 

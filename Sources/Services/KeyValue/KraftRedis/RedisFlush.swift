@@ -17,8 +17,6 @@ final class RedisFlush {
     private var id: UInt64
     /// Nil for all databases.
     private let database: Int?
-    /// `clear`, or `commit` before format 7.
-    private let removal: FlushHold.Step
     /// Nil in the first round, which only reads. So a lost group or a stuck lock fails the flush before
     /// it holds up other clients.
     private(set) var step: FlushHold.Step?
@@ -31,14 +29,13 @@ final class RedisFlush {
     private var restartCount: Int = 0
     private var ending: Ending = .success
 
-    init(id: UInt64, database: Int?, _ groups: RedisGroups, canRepeat: Bool = true) {
+    init(id: UInt64, database: Int?, _ groups: RedisGroups) {
         self.id = id
         self.database = database
         self.groups = groups
-        removal = canRepeat ? .clear : .commit
     }
 
-    var isRemoving: Bool { step == removal }
+    var isRemoving: Bool { step == .clear }
 
     /// Adds the next round to the run, which must be empty.
     func begin(_ run: inout RedisRun, in current: RedisGroups?, at now: GroupTime) {
@@ -80,9 +77,8 @@ final class RedisFlush {
         case (nil, let error?): return end(.failure(error), &out)
         case (_, let error?): fail(error)
         case (nil, nil): step = .acquire
-        case (.acquire, nil): step = removal
-        case (.commit, nil): return end(.success, &out)
-        case (.clear, nil): release(then: .success)
+        case (.acquire, nil): step = .clear
+        case (_, nil): release(then: .success)
         }
         return false
     }
@@ -91,7 +87,7 @@ final class RedisFlush {
     private func followKeys() {
         restartCount += 1
         guard step != nil, step != .release else { return }
-        if restartCount > RedisServerStream.restartLimit || hasRemoved && removal == .commit {
+        if restartCount > RedisServerStream.restartLimit {
             fail(RedisServerStream.movingKeys)
         } else if hasRemoved {
             step = .acquire

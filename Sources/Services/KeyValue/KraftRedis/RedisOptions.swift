@@ -23,9 +23,6 @@ struct RedisProblem: Error {
     static let commandSize: RedisProblem = RedisProblem(
         "ERR too_large a command may have \(RedisReader.commandSizeLimitBytes >> 20) MiB")
     static let unknownGroups = RedisProblem("ERR unavailable this node doesn't know the groups yet")
-    static func needsUpgrade(_ what: String) -> RedisProblem {
-        RedisProblem("ERR conflict \(what) needs format 4: upgrade all nodes first")
-    }
     static func time(_ command: RedisCommand) -> RedisProblem {
         RedisProblem("ERR invalid expire time in '\(command.rawValue)' command")
     }

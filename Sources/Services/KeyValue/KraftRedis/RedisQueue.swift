@@ -33,13 +33,8 @@ struct RedisQueue: Sendable {
     /// The size of all commands and watched keys.
     var sizeBytes: Int { commands.bytes.count + watchedSizeBytes }
 
-    /// The limits on one transaction. They are higher once all nodes support bulk transactions
-    /// (`isUpgraded`).
-    static func limits(isUpgraded: Bool) -> (count: Int, sizeBytes: Int) {
-        isUpgraded
-            ? (Transaction.bulkPartLimit, 32 << 20)
-            : (Transaction.partLimit, Transaction.sizeLimitBytes)
-    }
+    /// The limit on the total size of one transaction's commands.
+    static let sizeLimitBytes: Int = 32 << 20
 
     /// For `MULTI`.
     mutating func open() { isOpen = true }
@@ -60,24 +55,20 @@ struct RedisQueue: Sendable {
 
     /// Adds the reader's command. Returns false if there are too many commands or keys, or they are
     /// too long.
-    mutating func add(_ command: RedisCommand, _ reader: borrowing RedisReader, isUpgraded: Bool)
-        -> Bool
-    {
+    mutating func add(_ command: RedisCommand, _ reader: borrowing RedisReader) -> Bool {
         guard !mustAbort else { return true }
         let newKeyCount = command.keyCount(among: reader.count)
         // Each argument also has a header.
         let size = reader.sizeBytes + 16 * reader.count
-        let limits = RedisQueue.limits(isUpgraded: isUpgraded)
-        guard count < limits.count, keyCount + newKeyCount <= limits.count,
-            commands.bytes.count + size <= limits.sizeBytes
+        guard count < Transaction.bulkPartLimit,
+            keyCount + newKeyCount <= Transaction.bulkPartLimit,
+            commands.bytes.count + size <= RedisQueue.sizeLimitBytes
         else { return false }
         // If `MSETNX` finds a key, it must change nothing while the other commands still take
         // effect. A transaction's conditions can't express that, so the queue runs as a
         // computation.
         if command.isComputed || command == .msetnx { isComputed = true }
-        if command == .select,
-            let number = try? RedisSession.database(reader, 1, isUpgraded: isUpgraded)
-        {
+        if command == .select, let number = try? RedisSession.database(reader, 1) {
             database = number
         }
         if writtenKey == nil, command.isWrite {
@@ -93,8 +84,8 @@ struct RedisQueue: Sendable {
     }
 
     /// Whether `keyCount` more keys can be watched.
-    func hasRoom(for keyCount: Int, isUpgraded: Bool) -> Bool {
-        watched.count + keyCount <= (isUpgraded ? Transaction.bulkKeyLimit : Transaction.partLimit)
+    func hasRoom(for keyCount: Int) -> Bool {
+        watched.count + keyCount <= Transaction.bulkKeyLimit
     }
 
     /// For `WATCH`. A key may be watched twice: then it must still have both versions.

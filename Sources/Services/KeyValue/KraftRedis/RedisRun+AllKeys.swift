@@ -5,7 +5,7 @@ import RaftCore
 // Redis commands on the keys of all Raft groups: `DBSIZE`, `RANDOMKEY`, `FLUSHDB`, `FLUSHALL`,
 // `INFO`, and the steps of `SCAN` and `KEYS` (a walk). Such a command has a run, which is a batch
 // of calls, to itself. Each group gets its own call, so the combined result is not a consistent
-// snapshot. From format 6 on, `RedisFlush` flushes several groups.
+// snapshot. `RedisFlush` flushes several groups.
 
 extension RedisRun {
     /// The most groups that tokens and cursors can encode.
@@ -43,7 +43,7 @@ extension RedisRun {
             }
             replyKind = .allRemoved
         }
-        let only = command == .flushall || !isUpgraded ? nil : UInt8(database)
+        let only = command == .flushall ? nil : UInt8(database)
         addToAll(replyKind, command.isWrite ? .writes : .reads, groups, database: only)
         return true
     }

@@ -13,8 +13,6 @@ extension RedisRun {
         /// Positions of keys differ between replicas, so all steps of `SCAN` and `KEYS` go to the
         /// leader.
         package internal(set) var isForLeader = false
-        /// The flags that protect a client's lock key from eviction, as far as all nodes know them.
-        var lockFlags: EditFlags = [.isLock, .isLasting]
         /// A command of the store, for writes.
         var edits = EditWriter()
         /// Instead of `edits` and `reads`: steps that take effect together, in any groups.

@@ -71,7 +71,7 @@ extension RedisRun {
                 options.flags.contains(.ifMissing) && options.hasTime
                 && reader.withArgument(2) { $0.count } <= KeyValueStore.lockValueLimitBytes
             edit(
-                .set, options.flags.union(isLock ? call.lockFlags : []), value: 2,
+                .set, options.flags.union(isLock ? [.isLock, .isLasting] : []), value: 2,
                 expected: options.expected, expiry: options.expiry)
             return .set
         case .setex, .psetex:

@@ -21,7 +21,7 @@ extension RedisRun {
             isOrdered && calls.count > 1 ? combinedReadLimit : RedisRun.loggedReadLimit,
             answerLimitBytes / 2 / RedisRun.loggedValueLimitBytes)
         var single: Call = Call(group: group)
-        guard hasLoggedReads, command.keyCount(among: reader.count) == 1,
+        guard command.keyCount(among: reader.count) == 1,
             loggedReads.count + trailingReads.count < limit,
             let replyKind = try? RedisRun.add(command, reader, to: &single)
         else { return false }

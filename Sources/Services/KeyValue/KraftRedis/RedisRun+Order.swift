@@ -36,7 +36,7 @@ extension RedisRun {
         guard calls.count > 1, items.count > 1, isOrdered, phase == .plain else { return }
         if kind == .reads {
             if !allowsStaleReads { beginProbe() }
-        } else if isUpgraded, loggedReads.count <= combinedReadLimit,
+        } else if loggedReads.count <= combinedReadLimit,
             sequenceLength > RedisRun.sequenceLimit
         {
             combine()

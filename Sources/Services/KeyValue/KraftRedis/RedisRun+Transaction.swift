@@ -14,7 +14,7 @@ extension RedisRun {
     mutating func transactionCallIndex() -> Int {
         guard calls.isEmpty else { return 0 }
         var transaction = Transaction()
-        transaction.allowsBulk = isUpgraded
+        transaction.allowsBulk = true
         addCall(of: 0) { $0.transaction = transaction }
         return 0
     }
@@ -181,13 +181,9 @@ extension RedisProblem {
         "ERR unavailable an earlier write of this pipeline has an unknown outcome")
     static let unknownGroupOfKey: RedisProblem = RedisProblem(
         "ERR unavailable this node doesn't know the key's group yet")
-
-    static func tooLargeTransaction(isUpgraded: Bool) -> RedisProblem {
-        let limits = RedisQueue.limits(isUpgraded: isUpgraded)
-        return RedisProblem(
-            "ERR too_large a transaction may have \(limits.count) commands and keys, and \(limits.sizeBytes) bytes"
-        )
-    }
+    static let tooLargeTransaction: RedisProblem = RedisProblem(
+        "ERR too_large a transaction may have \(Transaction.bulkPartLimit) commands and keys, "
+            + "and \(RedisQueue.sizeLimitBytes) bytes")
 }
 
 extension RedisRun.Call {

@@ -86,13 +86,6 @@ package struct RedisRun: Sendable {
     /// answers until the client has read them.
     package static let replyLimitBytes = 16 << 20
 
-    /// Whether the cluster uses version 4 or later of the disk and wire formats, so that all nodes
-    /// know locks, databases and bulk transactions.
-    var isUpgraded = true
-    /// Whether all nodes know `EditFlags.isLasting`.
-    var hasLastingLocks = true
-    /// Whether all nodes know the limit of `EditOperation.read`.
-    var hasLoggedReads: Bool = true
     /// See `RedisServerStream.ordersAcrossGroups`.
     var isOrdered: Bool = true
     var phase: Phase = .plain
@@ -194,16 +187,9 @@ package struct RedisRun: Sendable {
         }
         let weight = RedisRun.weight(command, reader)
         let isLong =
-            weight > RedisRun.entryLimitBytes && isUpgraded && command.isWrite
+            weight > RedisRun.entryLimitBytes && command.isWrite
             && command.keyCount(among: reader.count) > 1
         let kind: Kind = group == nil || isLong ? .transaction : command.isWrite ? .writes : .reads
-        // Check the limit before each key becomes a step of the transaction.
-        if kind == .transaction, !isUpgraded,
-            command.keyCount(among: reader.count) > Transaction.partLimit
-        {
-            add { $0.error(RedisProblem.tooLargeTransaction(isUpgraded: false).text) }
-            return true
-        }
         if self.kind == .writes, kind == .reads, let group {
             sizeBytes += weight
             return sizeBytes <= RedisRun.sizeLimitBytes && addTrailing(command, reader, in: group)
@@ -309,8 +295,7 @@ package struct RedisRun: Sendable {
     }
 
     mutating func addCall(of group: Int, _ body: (inout Call) -> Void) {
-        let lockFlags: EditFlags = hasLastingLocks ? [.isLock, .isLasting] : .isLock
-        calls.append(Call(group: group, lockFlags: isUpgraded ? lockFlags : []))
+        calls.append(Call(group: group))
         open += 1
         body(&calls[calls.count - 1])
     }

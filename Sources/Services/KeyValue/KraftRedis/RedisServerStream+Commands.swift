@@ -135,9 +135,7 @@ extension RedisServerStream {
             return true
         default: break
         }
-        if reader.count > RedisRun.quickArgumentLimit, isUpgraded,
-            let write = RedisLongWrite(command, reader)
-        {
+        if reader.count > RedisRun.quickArgumentLimit, let write = RedisLongWrite(command, reader) {
             if run.isEmpty { operation = .longWrite(write) }
             return run.isEmpty
         }
@@ -163,7 +161,7 @@ extension RedisServerStream {
     /// them.
     private mutating func inform(_ groups: () -> RedisGroups?, _ facts: () -> RedisFacts) -> Bool {
         guard run.isEmpty else { return false }
-        guard isUpgraded, authorizer?.hidesKeys != true, reader.asksFor(section: "keyspace"),
+        guard authorizer?.hidesKeys != true, reader.asksFor(section: "keyspace"),
             let groups = groups()
         else {
             return answer(.info, facts)
@@ -182,10 +180,9 @@ extension RedisServerStream {
         }
         guard command == .scan || command == .keys else {
             random = StateEncoder.mix(random)
-            if command.isWrite, hasHolds, groups.numbers.count > 1, reader.isValidFlush {
+            if command.isWrite, groups.numbers.count > 1, reader.isValidFlush {
                 let only: Int? = command == .flushall ? nil : database
-                operation = .flush(
-                    RedisFlush(id: random, database: only, groups, canRepeat: canRepeatFlushes))
+                operation = .flush(RedisFlush(id: random, database: only, groups))
                 return true
             }
             return run.add(onAllKeys: command, reader, groups, database: database, random: random)
@@ -220,9 +217,7 @@ extension RedisServerStream {
             if run.isEmpty { operation = .longRead(read) }
             return run.isEmpty
         }
-        let isLong: Bool =
-            !isUpgraded && reader.count - 1 > Transaction.partLimit
-            || earlier.replies.contains { $0.count > Transaction.sizeLimitBytes }
+        let isLong: Bool = earlier.replies.contains { $0.count > Transaction.sizeLimitBytes }
         let limit = isLong ? RedisRounds.longLimit : RedisRounds.limit
         let found: Result<Int?, RedisProblem> = RedisRun.group(command, reader, route)
         guard earlier.count < limit, case .success(nil) = found else {

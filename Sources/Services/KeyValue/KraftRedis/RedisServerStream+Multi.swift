@@ -34,7 +34,7 @@ extension RedisServerStream {
             let name = command.rawValue.uppercased()
             return run.add { $0.error("ERR not_implemented \(name) inside MULTI") }
         }
-        guard queue.add(command, reader, isUpgraded: isUpgraded) else {
+        guard queue.add(command, reader) else {
             queue.markForAbort()
             return refuseSize()
         }
@@ -42,8 +42,7 @@ extension RedisServerStream {
     }
 
     private mutating func refuseSize() {
-        let problem = RedisProblem.tooLargeTransaction(isUpgraded: isUpgraded)
-        run.add { $0.error(problem.text) }
+        run.add { $0.error(RedisProblem.tooLargeTransaction.text) }
     }
 
     /// Adds the queued commands to the run. Returns false if `EXEC` has to wait for the next one.
@@ -85,7 +84,7 @@ extension RedisServerStream {
             return true
         }
         guard run.isEmpty else { return false }
-        guard queue.hasRoom(for: reader.count - 1, isUpgraded: isUpgraded) else {
+        guard queue.hasRoom(for: reader.count - 1) else {
             refuseSize()
             return true
         }
@@ -93,8 +92,7 @@ extension RedisServerStream {
             run.add { $0.error(problem.text) }
             return true
         }
-        let part: StoreReads.Part = isUpgraded ? .fingerprint : .version
-        operation = .watch(run.add(keysOf: reader, reading: [part], route: route))
+        operation = .watch(run.add(keysOf: reader, reading: [.fingerprint], route: route))
         return true
     }
 

@@ -60,30 +60,6 @@ package struct RedisServerStream: ~Copyable {
         session.checksTokens = authorizer != nil
     }
 
-    /// Whether the cluster uses version 4 or later of the disk and wire formats. Until then there
-    /// are no scripts, databases or bulk calls.
-    package var isUpgraded: Bool {
-        get { run.isUpgraded }
-        set { (run.isUpgraded, session.isUpgraded) = (newValue, newValue) }
-    }
-
-    /// Whether all nodes know `EditFlags.isLasting`, which needs format 5.
-    package var hasLastingLocks: Bool {
-        get { run.hasLastingLocks }
-        set { run.hasLastingLocks = newValue }
-    }
-
-    /// Whether reads between writes may go into the log, which needs format 5.
-    package var hasLoggedReads: Bool {
-        get { run.hasLoggedReads }
-        set { run.hasLoggedReads = newValue }
-    }
-
-    /// Whether all nodes know holds and claims, which need format 6.
-    package var hasHolds: Bool = true
-    /// Whether all nodes know `FlushHold.Step.clear`, which needs format 7.
-    package var canRepeatFlushes: Bool = true
-
     /// The error that `PING` gets while clients should use another node.
     package var loadingError: String? {
         get { session.loadingError }
@@ -92,9 +68,6 @@ package struct RedisServerStream: ~Copyable {
 
     /// Whether the client has asked for local reads, with `READONLY`.
     package var isReadOnly: Bool { session.allowsLocalReads }
-
-    /// Whether keys tell named times from durations, which needs format 8.
-    package var hasNamedTimes: Bool = true
 
     /// The most pipelined writes that become one transaction.
     package var combinedLimit: Int {
@@ -226,7 +199,7 @@ package struct RedisServerStream: ~Copyable {
             computing.begin(&run, authorizer: authorizer, route: route, groups: groups)
         case .longWrite(let write): if write.advance(&reader, &run) { operation = nil }
         case .longRead(let read):
-            if isUpgraded, let locking = read.lockingRead {
+            if let locking = read.lockingRead {
                 operation = .longWrite(locking)
                 return true
             }

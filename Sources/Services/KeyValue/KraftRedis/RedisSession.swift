@@ -12,9 +12,6 @@ package struct RedisSession: Sendable {
     /// Whether tokens are required. If so, a `RedisAuthorizer` has already checked the password of
     /// each `AUTH` and `HELLO` that gets here.
     var checksTokens = false
-    /// Whether the cluster uses version 4 or later of the disk and wire formats, which databases
-    /// other than 0 need.
-    var isUpgraded = true
     var database = 0
     private var name = ""
     /// Whether reads may be answered from this node's state, which may be stale. `READONLY` sets
@@ -55,7 +52,7 @@ package struct RedisSession: Sendable {
         case .unwatch: out.simple("OK")
         case .select:
             do throws(RedisProblem) {
-                database = try RedisSession.database(reader, 1, isUpgraded: isUpgraded)
+                database = try RedisSession.database(reader, 1)
                 out.simple("OK")
             } catch {
                 out.error(error.text)
@@ -98,9 +95,8 @@ package struct RedisSession: Sendable {
     }
 
     /// Parses the argument at `index` as a database number.
-    static func database(
-        _ reader: borrowing RedisReader, _ index: Int, isUpgraded: Bool
-    ) throws(RedisProblem) -> Int {
+    static func database(_ reader: borrowing RedisReader, _ index: Int) throws(RedisProblem) -> Int
+    {
         guard let number = Int32(exactly: try reader.number(index)).map(Int.init) else {
             throw RedisProblem(
                 "ERR value is out of range, value must between \(Int32.min) and \(Int32.max)")
@@ -108,7 +104,6 @@ package struct RedisSession: Sendable {
         guard (0..<KeyDatabase.count).contains(number) else {
             throw RedisProblem("ERR DB index is out of range")
         }
-        guard number == 0 || isUpgraded else { throw .needsUpgrade("another database than 0") }
         return number
     }
 

@@ -22,9 +22,9 @@ package enum StoreReads {
         /// Changes whenever the key does, even if it is missing before and after. Replicas may
         /// differ.
         case stamp
-        /// From format 4 on: `KeyValueStore.fingerprint`, and the numbers of keys in all databases.
+        /// `KeyValueStore.fingerprint`, and the numbers of keys in all databases.
         case fingerprint, census
-        /// From format 8 on: whether the key expires at a named time.
+        /// Whether the key expires at a named time.
         case hasNamedTime
 
         /// Whether it is about a single key.
@@ -135,8 +135,7 @@ package enum StoreReads {
 }
 
 extension KeyValueStore {
-    /// The number of keys in a database. A nil `number` counts all databases, which is what nodes
-    /// of an earlier release (format 3) ask for.
+    /// The number of keys in a database. A nil `number` counts all databases.
     package func keyCount(inDatabase number: UInt8?) -> Int {
         number.map { census(ofDatabase: Int($0) % KeyDatabase.count).keyCount } ?? keyCount
     }

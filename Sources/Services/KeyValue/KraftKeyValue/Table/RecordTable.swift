@@ -420,13 +420,6 @@ struct RecordTable: Sendable {
         }
     }
 
-    /// Whether any key is a lasting lock (`StoreRecord.Lock`). Checks every record.
-    var hasLastingLocks: Bool {
-        (0..<recordCount).contains { raw in
-            withRecord(Number(rawValue: UInt32(raw))) { !$0.isFree && $0.expiry.lock == .lasting }
-        }
-    }
-
     // MARK: Expiry
 
     var hasNamedTimes: Bool { namedExpiries.first != nil }

@@ -34,9 +34,6 @@ struct StoreRecord {
     /// expires, and has a short value (`SET key value NX PX …`). Such a key is never evicted,
     /// because a second client could then take the lock. This is unrelated to the locks of
     /// transactions.
-    ///
-    /// Each kind needs a certain format, which is the version of the cluster's disk and wire
-    /// formats.
     struct Lock: Hashable {
         /// The longest value of a key that is marked as a lock. A key with a longer value counts as
         /// a cache entry.
@@ -47,10 +44,7 @@ struct StoreRecord {
         init(bits: UInt64) { rawValue = bits & 2 == 0 ? 0 : bits & 3 }
 
         static var none: Lock { Lock(bits: 0) }
-        /// The key stays a lock when a conditional write replaces its value. Since format 4.
-        static var conditional: Lock { Lock(bits: 2) }
-        /// The key stays a lock however it is replaced, as long as its value is short. Since format
-        /// 5.
+        /// The key stays a lock however it is replaced, as long as its value is short.
         static var lasting: Lock { Lock(bits: 3) }
     }
 
@@ -58,15 +52,14 @@ struct StoreRecord {
     struct Expiry: Hashable {
         private(set) var rawValue: UInt64
         private(set) var lock = Lock.none
-        /// Whether `rawValue` is a time of the wall clocks, and not of the group's clock. Since format 8.
+        /// Whether `rawValue` is a time of the wall clocks, and not of the group's clock.
         private(set) var isNamed: Bool = false
 
         var isLock: Bool { lock != .none }
 
         static var never: Expiry { Expiry(rawValue: 0, lock: .none, isNamed: false) }
         static let limit: UInt64 = 1 << 48
-        /// The position of the `Lock` bits in `stored`. A node sees only the kinds of lock that its
-        /// format has.
+        /// The position of the `Lock` bits in `stored`.
         private static let lockShift: UInt64 = 61
         private static let namedFlag: UInt64 = 1 << 60
 
@@ -131,10 +124,6 @@ extension KeyValueStore {
     /// The longest value of a key that is made a lock.
     package static var lockValueLimitBytes: Int { StoreRecord.Lock.valueLimitBytes }
 
-    /// Whether any key is a lasting lock. Nodes before format 5 can't read such a store's snapshot.
-    /// Checks every key.
-    package var hasLastingLocks: Bool { table.hasLastingLocks }
-
-    /// Whether any key expires at a named time. Nodes before format 8 can't read such a store's snapshot.
+    /// Whether any key expires at a named time.
     package var hasNamedTimes: Bool { table.hasNamedTimes }
 }

@@ -2,7 +2,7 @@ import KraftMachines
 import RaftCore
 
 /// Keeps readers and writers off a database while it is flushed, so that the flush takes effect in all
-/// groups at one moment. Needs format 6. Decision 75 has the reasons.
+/// groups at one moment. Decision 75 has the reasons.
 ///
 /// A hold moves with keys only after `clear`. A flush whose groups have changed meets a stale route.
 package struct FlushHold: Sendable {
@@ -10,10 +10,11 @@ package struct FlushHold: Sendable {
     package enum Step: UInt8 {
         /// Takes the hold. Replies `lockedReply` until the database's transactions have ended.
         case acquire
-        /// Removes the keys and the hold. Replies `none` and removes nothing if the hold is gone.
+        /// Only old entries have it: see `OldStoreRules.swift`.
         case commit
         case release
-        /// Like `commit`, but keeps the hold, so that nobody notices if the step is repeated. Needs format 7.
+        /// Removes the keys, but keeps the hold, so that nobody notices if the step is repeated. Replies
+        /// `none` and removes nothing if the hold is gone.
         case clear
 
         /// Encodes the step as a command of its own.
@@ -93,29 +94,39 @@ extension KeyValueStore {
         let hold = FlushHold(
             id: id, scope: UInt8(edit.number), index: context.index,
             deadline: context.time + FlushHold.timeLimit)
-        var isHeld: Bool = flushHolds.contains { $0.id == id }
-        if step == .commit || step == .release {
+        switch step {
+        case .acquire:
+            if !flushHolds.contains(where: { $0.id == id }), flushHolds.count < FlushHold.countLimit
+            {
+                flushHolds.append(hold)
+            }
+            if mayFlush(under: hold) {
+                EditReply.done.write(to: &replies)
+            } else {
+                replies.write(KeyValueStore.lockedMark)
+            }
+        case .clear:
+            guard mayFlush(under: hold), let own = flushHolds.firstIndex(where: { $0.id == id })
+            else {
+                EditReply.none.write(to: &replies)
+                break
+            }
+            flushHolds[own].index = FlushHold.clearedIndex
+            apply(edit, at: context, &replies)
+        case .release:
             flushHolds.removeAll { $0.id == id }
-        } else if step == .acquire, !isHeld, flushHolds.count < FlushHold.countLimit {
-            flushHolds.append(hold)
-            isHeld = true
+            EditReply.done.write(to: &replies)
+        case .commit: commitOldFlush(edit, under: hold, at: context, &replies)
         }
-        let isReady: Bool =
-            isHeld
+        return true
+    }
+
+    /// Whether the store has this hold, and no transaction has locked a key that it covers.
+    func mayFlush(under hold: FlushHold) -> Bool {
+        flushHolds.contains { $0.id == hold.id }
             && !transactions.locks.contains {
                 !$0.isHold && $0.key.bytes.withUnsafeBytes(hold.covers)
             }
-        switch step {
-        case .acquire where !isReady: replies.write(KeyValueStore.lockedMark)
-        case .acquire, .release: EditReply.done.write(to: &replies)
-        case .commit where isReady, .clear where isReady:
-            if let own = flushHolds.firstIndex(where: { $0.id == id }) {
-                flushHolds[own].index = FlushHold.clearedIndex
-            }
-            apply(edit, at: context, &replies)
-        case .commit, .clear: EditReply.none.write(to: &replies)
-        }
-        return true
     }
 
     /// Copies the holds that follow keys from another store.

@@ -1,7 +1,7 @@
 import KraftMachines
 import RaftCore
 
-/// Keeps writers off some keys while a Redis script reads them, runs and commits. Needs format 6.
+/// Keeps writers off some keys while a Redis script reads them, runs and commits.
 ///
 /// A hold is stored as the locks of a transaction that writes nothing and never commits. So it moves
 /// with its keys, and the leader removes it like any old lock if its owner has gone. The owner's

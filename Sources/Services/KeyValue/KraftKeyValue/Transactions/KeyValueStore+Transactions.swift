@@ -53,8 +53,8 @@ extension KeyValueStore: TransactionalState {
         return table.version(at: location)
     }
 
-    /// A hash of a key's version and expiry; 0 if the key has no value. From format 4 of the disk
-    /// and wire formats on, a condition may hold a fingerprint instead of a version. The
+    /// A hash of a key's version and expiry; 0 if the key has no value. A condition may hold a
+    /// fingerprint instead of a version. The
     /// fingerprint's highest bit is set, which distinguishes it from a version.
     package func fingerprint(of key: UnsafeRawBufferPointer) -> LogIndex {
         guard let expiry = storedExpiry(of: key) else { return .zero }

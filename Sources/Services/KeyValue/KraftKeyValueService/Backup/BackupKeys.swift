@@ -17,8 +17,8 @@ package struct BackupKeys {
 
     /// Reads all files. Throws `storage`.
     ///
-    /// - `isEarly`: the backup is from an early release (format 2), which hashed whole keys and
-    ///   ignored hash tags (`{…}`).
+    /// - `isEarly`: see `BackupFacts.isEarly`. Such a cluster hashed whole keys, and ignored hash
+    ///   tags (`{…}`).
     package init(_ manifest: BackupManifest, _ folder: BackupFolder, isEarly: Bool)
         throws(KraftError)
     {
@@ -80,25 +80,5 @@ package struct BackupKeys {
     /// Runs all steps of a restore that need no cluster, and returns the number of keys.
     package func verify() throws(KraftError) -> Int {
         try contents.verify { $0.keyCount }.itemCount
-    }
-
-    /// Returns the number of keys that a group gets. Throws `conflict` if a cluster of this format
-    /// can't take them.
-    package static func check(
-        _ load: RestoreLoad<KeyValueStore>, for format: FormatVersion
-    ) throws(KraftError) -> Int {
-        if format < .withLastingLocks, load.machine?.hasLastingLocks == true {
-            throw KraftError(
-                .conflict,
-                "the backup has locks of format \(FormatVersion.withLastingLocks): start all nodes "
-                    + "of the cluster with this version")
-        }
-        if format < .withNamedTimes, load.machine?.hasNamedTimes == true {
-            throw KraftError(
-                .conflict,
-                "the backup has expiries of format \(FormatVersion.withNamedTimes): start all nodes "
-                    + "of the cluster with this version")
-        }
-        return load.machine?.keyCount ?? 0
     }
 }

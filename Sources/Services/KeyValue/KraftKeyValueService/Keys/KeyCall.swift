@@ -59,8 +59,8 @@ struct KeyCall {
             if let version = try request.parameters.unsigned("if_version") {
                 all = all.and(.oneOf([LogIndex(version)]))
             }
-            // Nodes of an earlier release (format 3) ignore the headers and can't apply a
-            // `GuardedCommand`. They do understand `if_version`, so use it where it says the same.
+            // A command with `if_version` is shorter than a `GuardedCommand`, so use it where it says
+            // the same.
             if let version = all.ifVersion, action == .put || action == .delete {
                 self.request.parameters.set("if_version", to: "\(version.rawValue)")
             } else if !all.isAlwaysTrue {

@@ -50,10 +50,8 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
         case .guardedWrite(let write): write.encode(into: &encoded)
         }
         var command = encoded.bytes
-        // Protect a key that looks like a client's lock from eviction, if all nodes know the flag.
-        if case .write(let write) = work, keyspace.format >= .withStoreEdits {
-            write.markLock(in: &command, isLasting: keyspace.format >= .withLastingLocks)
-        }
+        // Protect a key that looks like a client's lock from eviction.
+        if case .write(let write) = work { write.markLock(in: &command) }
         // Release a large buffer, or each job would keep the memory of its longest value.
         if command.count > 4 << 10 { encoded = ByteWriter() }
         keyspace.propose(

@@ -22,23 +22,15 @@ final class KeyLoop: @unchecked Sendable {
         guard let keyspace = store.current else { return false }
         while jobs.count <= request.place { jobs.append(KeyJob(self)) }
         let job = jobs[request.place]
-        // Nodes of an earlier release (format 3) don't report the log index at which they executed
-        // a call. So with them the call stays on this node, and is forwarded over HTTP if the group
-        // isn't here.
-        job.staysHere = keyspace.format < .withPeerCalls
+        job.staysHere = false
         if let key = request.withPlainPart({ KeyValueStore.Key(copying: $0) }) {
             let work = try KeyRequest(action, key, QueryParameters(), body: request.body)
             job.start(work, request, in: keyspace)
             return true
         }
         let call = try KeyCall(action, request.whole)
-        if case .guardedWrite = call.work,
-            let rejection = request.rejection(
-                to: "this use of If-Match or If-None-Match", of: .withStoreEdits)
-        {
-            throw HTTPFault(rejection) { _ in nil }
-        }
-        if call.request.isForwarded { job.staysHere = true }
+        // A request is forwarded only once.
+        job.staysHere = call.request.isForwarded
         job.start(call.work, request, call.session, call.preconditions, in: keyspace)
         return true
     }

@@ -116,11 +116,4 @@ extension HTTPAnswer {
     mutating func addTag(_ version: LogIndex) {
         headers.append(Header(name: "ETag", value: "\"\(version)\""))
     }
-
-    /// Adds the key's tag to the answer of a node of an earlier release (format 3), which sends
-    /// none.
-    mutating func addMissingTag() {
-        guard status == 200, header("ETag") == nil, let version = keyVersion else { return }
-        addTag(version)
-    }
 }

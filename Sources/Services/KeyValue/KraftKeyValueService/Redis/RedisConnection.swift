@@ -88,11 +88,7 @@ final class RedisConnection: PortClient {
         (acceptedAt, lastRead) = (port.loop.now, port.loop.now)
         tokens = port.loop.gate.map { RedisTokens($0, port.loop, socket) }
         stream = RedisServerStream(seed: .random(in: 0...UInt64.max), authorizer: tokens)
-        (stream.isUpgraded, stream.hasLastingLocks, stream.hasLoggedReads) = (false, false, false)
-        stream.hasHolds = false
-        stream.canRepeatFlushes = false
         stream.loadingError = port.loadingError
-        stream.hasNamedTimes = false
         stream.answerLimitBytes = port.answers.answerLimitBytes
         stream.ordersAcrossGroups = port.order == .connection
         tokens?.whenPauseEnds = { [weak self] in self.map { $0.port.touch($0) } }
@@ -244,15 +240,6 @@ final class RedisConnection: PortClient {
     /// Executes the received commands, run by run, until a run has to wait.
     func advance() {
         guard !isDelayed, !mustWaitForRouting() else { return throttleInput(needsMore: false) }
-        if !stream.hasNamedTimes {
-            let format = port.keyspace?.format ?? .oldest
-            stream.isUpgraded = format >= .withStoreEdits
-            stream.hasLastingLocks = format >= .withLastingLocks
-            stream.hasLoggedReads = format >= .withLoggedReads
-            stream.hasHolds = format >= .withHolds
-            stream.canRepeatFlushes = format >= .withRepeatedFlushes
-            stream.hasNamedTimes = format >= .withNamedTimes
-        }
         while !isClosed, !stream.isRunning, mayStartRun() {
             let hasBegun = stream.next(
                 route: { port.group(of: $0) }, groups: { port.newestGroups() },
@@ -443,7 +430,7 @@ final class RedisConnection: PortClient {
         let key: [UInt8]? = stream.computedKey
         if computing == nil { startBeforeListing = nil }
         if computing == nil || computing?.key != key {
-            if computing == nil, stream.hasHolds {
+            if computing == nil {
                 stream.allow(KeyHold(since: port.loop.clusterTime, random: .random(in: 0 ... .max)))
             }
             let start: UInt64 = computing?.start ?? port.loop.now
@@ -538,11 +525,4 @@ final class RedisConnection: PortClient {
             port.touch(self)
         }
     }
-}
-
-extension FormatVersion {
-    /// The first format with `KeyHold` and `FlushHold`.
-    fileprivate static var withHolds: FormatVersion { FormatVersion(6) }
-    /// The first format with `FlushHold.Step.clear`.
-    fileprivate static var withRepeatedFlushes: FormatVersion { FormatVersion(7) }
 }

@@ -61,7 +61,7 @@ final class SessionKeeper: Sendable {
     // MARK: Opening
 
     /// Begins a session. The session is brief if the client prefers that or a group has no room. It
-    /// is never brief if it must outlive a brief session, or if the cluster doesn't support those.
+    /// is never brief if it must outlive a brief session, or while this node doesn't know the time.
     func begin(
         ttlMilliseconds: UInt64, prefersBrief: Bool, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> SessionToken {
@@ -96,7 +96,9 @@ final class SessionKeeper: Sendable {
         var errors: [KraftError]
         while true {
             errors = await inAllGroups { [self] group throws(KraftError) in
-                try await perform(.open(token), in: group, timeout: deadline - .now)
+                try await perform(
+                    .open(token.id, ttlMilliseconds: ttlMilliseconds), in: group,
+                    timeout: deadline - .now)
             }
             guard errors.isEmpty else { break }
             // A group that split before the session was opened in it hasn't passed the session on.
@@ -125,46 +127,14 @@ final class SessionKeeper: Sendable {
 
     /// Changes sessions in a group, through another node if the group isn't here.
     private func perform(
-        _ work: SessionWork, in name: GroupName, timeout: Duration
+        _ change: SessionChange, in name: GroupName, timeout: Duration
     ) async throws(KraftError) {
-        guard let keyspace = store.current else { return }
-        guard await onLoop({ $0.format < .withPeerCalls && !$0.holds(name) }) == true else {
-            return try await keyspace.change(work.change, in: name, timeout: timeout)
-        }
-        try await forward(work, to: name, timeout: timeout)
+        try await store.current?.change(change, in: name, timeout: timeout)
     }
 
     private func onLoop(_ body: @escaping @Sendable (LoopKeyspace) -> Bool) async -> Bool? {
         guard let keyspace = store.current else { return nil }
         return await keyspace.caller.onLoop(or: nil) { then in then(body(keyspace)) }
-    }
-
-    /// Forwards the change over HTTP to a node that has the group, as nodes of an earlier release
-    /// (format 3) require.
-    private func forward(
-        _ work: SessionWork, to name: GroupName, timeout: Duration
-    ) async throws(KraftError) {
-        var request = ServerRequest(
-            method: "POST", path: "/v1/groups/\(PercentCoding.encode(name.string.utf8))/sessions",
-            body: Array(work.json.text.utf8))
-        request.deadline += timeout
-        var fault = HTTPFault.inGroup(name, .unavailable, "no such group on this node")
-        fault.forwardTarget = .anyHolder
-        do throws(HTTPFault) {
-            let answer = try await server.forwarding(request) { [fault] in throw fault }
-            guard answer.status != 200 else { return }
-            fault = HTTPFault(passedOn: answer)
-        } catch {
-            fault = error
-        }
-        let code: KraftError.Code =
-            switch fault.status {
-            case 409: .conflict
-            case 429: .overloaded
-            case 504: .outcomeUnknown
-            default: .unavailable
-            }
-        throw KraftError(code, fault.message, group: name)
     }
 
     /// Runs `body` for each group, a limited number at a time. Returns the errors.

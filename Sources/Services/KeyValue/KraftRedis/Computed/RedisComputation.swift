@@ -43,9 +43,6 @@ package struct RedisComputation: Sendable {
 
     var items: [Item]
     var isExec = false
-    /// See `RedisRun.hasLastingLocks`.
-    var hasLastingLocks = false
-    var hasNamedTimes: Bool = false
     /// The limit on the values read, and on the answer. The writes may be four times as large.
     var limitBytes = RedisRun.replyLimitBytes
     var watched: [Transaction.Condition] = []
@@ -94,8 +91,7 @@ package struct RedisComputation: Sendable {
             out.nullArray()
             return Outcome(answer: out.bytes)
         }
-        var scratch = RedisScratch(
-            copies, time: time, hasLastingLocks: hasLastingLocks, hasNamedTimes: hasNamedTimes)
+        var scratch = RedisScratch(copies, time: time)
         (scratch.limitBytes, scratch.listings) = (limitBytes, listings)
         _ = scratch.use(watched.map(\.key.bytes))
         if isExec { out.array(items.count) }

@@ -34,8 +34,9 @@ final class RedisComputing {
         case over
     }
 
-    private static let parts: [StoreReads.Part] = [.fingerprint, .expiry, .timeLeft, .value]
-    private static let partsOfFormat8: [StoreReads.Part] = [.hasNamedTime] + parts
+    private static let parts: [StoreReads.Part] = [
+        .hasNamedTime, .fingerprint, .expiry, .timeLeft, .value,
+    ]
     private static let optimisticLimit: Int = 2
 
     private(set) var computation: RedisComputation
@@ -103,7 +104,7 @@ final class RedisComputing {
                     return acquire(activeHold, on: lacking, &run, route)
                 }
                 stage = .copying(
-                    lacking, run.add(keysOf: reader, reading: parts, route: route))
+                    lacking, run.add(keysOf: reader, reading: RedisComputing.parts, route: route))
             case .unlisted(let listing, _)
             where hold != nil && claims.count == computation.listings.count:
                 stage = .claiming(listing)
@@ -305,17 +306,12 @@ final class RedisComputing {
         run.removeAll()
     }
 
-    private var parts: [StoreReads.Part] {
-        computation.hasNamedTimes ? RedisComputing.partsOfFormat8 : RedisComputing.parts
-    }
-
     /// Decodes the replies to `parts` into a copy of the key. Returns false if the values are too
     /// long together.
     private func readCopy(
         of key: [UInt8], from reader: inout ByteReader
     ) throws(ByteReader.Malformed) -> Bool {
-        let isCarried: Bool =
-            computation.hasNamedTimes ? try EditReply(from: &reader) != .done : false
+        let isCarried: Bool = try EditReply(from: &reader) != .done
         guard case .number(let fingerprint) = try EditReply(from: &reader) else { throw .init() }
         var copy = RedisComputation.Copy(fingerprint: LogIndex(UInt64(bitPattern: fingerprint)))
         let (expiry, rest) = (try EditReply(from: &reader), try EditReply(from: &reader))

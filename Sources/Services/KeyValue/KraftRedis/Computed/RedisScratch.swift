@@ -13,7 +13,6 @@ struct RedisScratch {
     private var copies: [[UInt8]: RedisComputation.Copy]  // ordered: looked up only
     private var store = KeyValueStore()
     private let context: ApplyContext
-    private let hasLastingLocks: Bool
     /// A condition for each key that was used, and a step for each write.
     private(set) var transaction = Transaction()
     private var writtenBytes = 0
@@ -29,13 +28,10 @@ struct RedisScratch {
     private(set) var missingListing: RedisListing?
 
     /// - `time`: the scratch store's clock. It must be earlier than every copy's expiry.
-    init(
-        _ copies: [[UInt8]: RedisComputation.Copy], time: GroupTime, hasLastingLocks: Bool,
-        hasNamedTimes: Bool
-    ) {
-        (self.copies, self.hasLastingLocks) = (copies, hasLastingLocks)
+    init(_ copies: [[UInt8]: RedisComputation.Copy], time: GroupTime) {
+        self.copies = copies
         var context = ApplyContext(index: LogIndex(1), time: time)
-        context.keepsNamedTimes = hasNamedTimes
+        context.keepsNamedTimes = true
         self.context = context
         transaction.allowsBulk = true
     }
@@ -85,7 +81,7 @@ struct RedisScratch {
         }
         guard use(command.keys(in: words)) else { return }
         var run = RedisRun()
-        (run.version, run.hasLastingLocks) = (out.version, hasLastingLocks)
+        run.version = out.version
         run.add(queued: command, reader)
         if let part = run.calls.first?.transaction {
             if part.conditions.allSatisfy(store.meets) {
@@ -132,7 +128,7 @@ struct RedisScratch {
         while index < reader.count {
             if reader.word(index) == "db", index + 1 < reader.count {
                 index += 1
-                let other = try RedisSession.database(reader, index, isUpgraded: true)
+                let other = try RedisSession.database(reader, index)
                 name =
                     KeyDatabase.prefix(of: other)
                     + reader[2].dropFirst(KeyDatabase.prefix(of: database).count)
@@ -214,9 +210,7 @@ struct RedisScratch {
             transaction.steps[..<stepCount], transaction.conditions.map(\.key.bytes)
         )
         let (limitBytes, listings) = (limitBytes, listings)
-        self = RedisScratch(
-            copies, time: context.time, hasLastingLocks: hasLastingLocks,
-            hasNamedTimes: context.keepsNamedTimes)
+        self = RedisScratch(copies, time: context.time)
         (self.limitBytes, self.listings) = (limitBytes, listings)
         _ = use(keys)
         for step in kept { _ = apply(step, isWrite: true) }

@@ -5,14 +5,8 @@ import RaftCore
 
 extension RedisServerStream {
     mutating func compute(_ computation: RedisComputation) {
-        guard isUpgraded else {
-            return run.add {
-                $0.error(RedisProblem.needsUpgrade("a command that reads and then writes").text)
-            }
-        }
         var computation = computation
-        (computation.hasLastingLocks, computation.limitBytes) = (hasLastingLocks, answerLimitBytes)
-        computation.hasNamedTimes = hasNamedTimes
+        computation.limitBytes = answerLimitBytes
         random = StateEncoder.mix(random)
         computation.seed = random
         operation = .computation(RedisComputing(computation))
@@ -57,7 +51,7 @@ extension RedisServerStream {
         computing?.isRunning == true ? computing?.computation : nil
     }
 
-    /// Lets the computation that has just begun use this hold after conflicts. Needs format 6.
+    /// Lets the computation that has just begun use this hold after conflicts.
     package mutating func allow(_ hold: KeyHold) { computing?.hold = hold }
 
     package mutating func computed(_ outcome: RedisComputation.Outcome) {
