@@ -5,16 +5,12 @@ import Testing
 @testable import KraftQueueMachine
 
 @Suite struct FailingJobTests {
-    @Test func `a job that keeps failing lets the others pass, from format 5 on`() {
+    @Test func `a job that keeps failing lets the others pass`() {
         var (standard, fifo) = (
             Group.sqs(["bad", "one"]), Group.sqs(isFIFO: true, ["bad", "b2", "one"])
         )
         #expect(standard.work(5) == ["bad", "bad", "bad", "one", "bad"])
         #expect(fifo.work(4) == ["bad", "one", "bad", "bad"])
-        var old = Group { $0.followsSQS = true }
-        for text in ["bad", "one"] { old.enqueue(text) }
-        old.wait(1)
-        #expect(old.work(5) == Array(repeating: "bad", count: 5))
     }
 
     @Test func `a redrive policy replaces the tries of a job`() {

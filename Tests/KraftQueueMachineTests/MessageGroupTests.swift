@@ -21,12 +21,11 @@ extension Group {
     @Test(arguments: [false, true])
     func `a message that is given back waits only for earlier ones`(isFormat6: Bool) throws {
         var group = Group.sqs(isFIFO: true, ["a1", "a2", "a3", "a4", "a5"])
-        group.options?.adoptsFormat6 = isFormat6
+        group.options?.upgradesQueue = isFormat6
         let batch = group.lease(4)
         group.settle(.extend(milliseconds: 0), batch[1], batch[3])
         #expect(group.texts() == [])
         group = try group.restored()
-        #expect(TransactionalMachine(group.shard).neededFormat == (isFormat6 ? 6 : nil))
         group.options = nil
         group.settle(.extend(milliseconds: 0), batch[0])
         #expect(group.texts() == (isFormat6 ? ["a1", "a2"] : []))
@@ -41,7 +40,7 @@ extension Group {
         group.settle(.extend(milliseconds: 5_000), batch[1])
         group.wait(1_000)
         #expect(group.texts() == [])
-        group.options?.adoptsFormat6 = true
+        group.options?.upgradesQueue = true
         #expect(group.texts() == ["a1"])
     }
 
@@ -62,7 +61,7 @@ extension Group {
     @Test(arguments: [false, true], [false, true])
     func `only FIFO messages follow a shorter delay`(isFIFO: Bool, isFormat6: Bool) throws {
         var group = Group.sqs(isFIFO: isFIFO, [])
-        group.options?.adoptsFormat6 = isFormat6
+        group.options?.upgradesQueue = isFormat6
         try group.setDelay(9_000)
         for text in ["a1", "a2"] { group.send(text) }
         group.enqueue("own") { ($0.key, $0.delayMilliseconds) = (JobKey("own"), 9_000) }
@@ -75,7 +74,7 @@ extension Group {
 
     @Test func `a longer delay reaches all undelivered messages, in steps`() throws {
         var group = Group.sqs(isFIFO: true, (0..<1_200).map { "a\($0)" })
-        group.options?.adoptsFormat6 = true
+        group.options?.upgradesQueue = true
         #expect(group.texts(1) == ["a0"])
         try group.setDelay(5_000)
         #expect(group.counts[.delayed] == Queue.stepLimit - 1)
@@ -92,7 +91,7 @@ extension Group {
     @Test(arguments: [false, true])
     func `a task fails if a message in flight holds its group back`(isFormat6: Bool) {
         var group = Group.sqs(isFIFO: true, ["a1", "a2", "b1"])
-        group.options?.adoptsFormat6 = isFormat6
+        group.options?.upgradesQueue = isFormat6
         #expect(group.texts(1) == ["a1"])
         group.give(.start(id: 1, destination: nil, rate: nil))
         group.depart()
@@ -107,7 +106,7 @@ extension Group {
     @Test(arguments: [false, true])
     func `a task fails if a worker takes its message and doesn't delete it`(deletes: Bool) throws {
         var group = Group.sqs(["a", "b"])
-        group.options?.adoptsFormat6 = true
+        group.options?.upgradesQueue = true
         group.give(.start(id: 1, destination: nil, rate: 5))
         group.depart()
         let job = try #require(group.lease().first)

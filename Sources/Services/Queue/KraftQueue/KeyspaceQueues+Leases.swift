@@ -165,7 +165,7 @@ extension KeyspaceQueues {
     ) async throws(KraftError) -> [QueueReply.Admission] {
         let action: QueueCommand.Action = .enqueue(jobs, creates: creates)
         let reply: QueueReply
-        if jobs.contains(where: { $0.delayMilliseconds ?? 0 == 0 }), await hasOptions,
+        if jobs.contains(where: { $0.delayMilliseconds ?? 0 == 0 }),
             let waiter = waiters.takeFirst(of: queue, timeout: timeout)
         {
             // The worker must learn of its jobs, even if the producer is cancelled.

@@ -50,9 +50,6 @@ extension KeyspaceQueues {
         let deadline: ContinuousClock.Instant = Environment.now + timeout
         let status: QueueStatus = try await existing(queue, timeout)
         if let destination { try await check(destination, for: status, deadline.timeLeft) }
-        guard await hasOptions || status.moves != nil else {
-            throw .needsFormat5("moving jobs back")
-        }
         let id: UInt64 = Environment.randomNumber()
         let order: MoveOrder = .start(id: id, destination: destination, rate: rate)
         guard try await give(order, to: queue, deadline.timeLeft) != nil else { return nil }
@@ -77,7 +74,7 @@ extension KeyspaceQueues {
     {
         var options: QueueOptions = QueueOptions()
         options.order = order
-        options.adoptsFormat6 = await hasFormat(6)
+        options.upgradesQueue = true
         let command: QueueCommand = QueueCommand(queue, .redrive(upTo: 0), options)
         switch try await keyspace.propose(command, timeout: timeout) {
         case .moved(let count): return count
@@ -245,8 +242,8 @@ extension KeyspaceQueues {
                     : NewJob(deadLetter: delivery, of: queue, to: target))
         }
         guard !jobs.isEmpty else { return false }
-        var options: QueueOptions? = await hasOptions || isBack ? QueueOptions() : nil
-        options?.isMove = true
+        var options: QueueOptions = QueueOptions()
+        options.isMove = true
         // All batches of one queue lock the same key, so none overtakes one whose commit is still on
         // its way.
         let number: UInt64 = JobKey(queue).group

@@ -14,7 +14,6 @@ package final class KeyspaceQueues: Sendable {
     let moving = Mutex(Set<String>())
     /// The queues whose `MoveTask` this node works on.
     let driving: Mutex<Set<String>> = Mutex([])
-    private let knownFormat: Atomic<UInt16> = Atomic(0)
     private let observe: (@Sendable (QueueOperation, Duration) -> Void)?
 
     /// - Parameter observe: Is told how long each answered command has taken.
@@ -26,21 +25,8 @@ package final class KeyspaceQueues: Sendable {
         self.observe = observe
     }
 
-    /// Whether the cluster is known to take commands with options.
-    package var hasOptions: Bool {
-        get async { await hasFormat(QueueOptions.firstFormat) }
-    }
-
-    /// Whether the cluster is known to use this format or a later one.
-    func hasFormat(_ number: UInt16) async -> Bool {
-        if knownFormat.load(ordering: .relaxed) >= number { return true }
-        let format: UInt16 = await keyspace.formatNumber ?? 0
-        return knownFormat.max(format, ordering: .relaxed).newValue >= number
-    }
-
     /// Proposes a command, and throws if the queue refuses it. The refusal `changed` is returned
-    /// instead, so that the caller can read the queue again and retry. A cluster of format 4 gets
-    /// the command without its options.
+    /// instead, so that the caller can read the queue again and retry.
     @discardableResult
     package func propose(
         _ action: QueueCommand.Action, to queue: String,
@@ -48,8 +34,8 @@ package final class KeyspaceQueues: Sendable {
     )
         async throws(KraftError) -> QueueReply
     {
-        var command: QueueCommand = QueueCommand(queue, action, await hasOptions ? options : nil)
-        if command.options != nil, await hasFormat(6) { command.options?.adoptsFormat6 = true }
+        var command: QueueCommand = QueueCommand(queue, action, options)
+        command.options?.upgradesQueue = true
         let start: ContinuousClock.Instant = Environment.now
         let reply = try await keyspace.propose(command, timeout: timeout)
         if let observe, let operation = QueueOperation(action) {
@@ -278,10 +264,6 @@ extension KeyspaceQueues: QueueBackend {
 extension KraftError {
     package static let unexpectedReply = KraftError(
         .outcomeUnknown, "the queue's reply can't be understood")
-
-    package static func needsFormat5(_ feature: String) -> KraftError {
-        KraftError(.unavailable, "\(feature) needs format 5: upgrade all nodes")
-    }
 
     fileprivate init(_ outcome: Settlement.Outcome, path: String) {
         switch outcome {

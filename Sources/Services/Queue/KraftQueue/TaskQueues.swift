@@ -297,7 +297,7 @@ extension SpanningTransaction {
 
 extension InteractiveTransaction {
     /// Enqueues a job as part of the transaction, and creates the queue if it doesn't exist. The job exists
-    /// if and only if the transaction commits, and workers see it a moment later. Needs format 8.
+    /// if and only if the transaction commits, and workers see it a moment later.
     ///
     /// If the queue is full or over its rate limit, the transaction has no effect, and throws `overloaded`.
     /// Several jobs of one transaction join their queue in any order.

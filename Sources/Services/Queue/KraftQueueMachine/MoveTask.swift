@@ -72,7 +72,7 @@ extension Queue {
         var all: [MoveTask] = moves ?? []
         switch order {
         case .start(let id, let destination, let rate) where all.first?.isActive != true:
-            let counts: JobCounts = followsFormat6 ? table.counts(at: now) : table.counts
+            let counts: JobCounts = rules.reportsHiddenJobs ? table.counts(at: now) : table.counts
             let task: MoveTask = MoveTask(
                 id: id, destination: destination, rate: rate, startedAt: wall,
                 totalCount: counts[.ready] + counts[.held], endID: head.nextID)
@@ -101,7 +101,7 @@ extension Queue {
             }
             guard task.resumesAt <= now else { return }
             task.nextID = id + 1
-            if followsFormat6, job.state == .held, job.due <= now {
+            if rules.reportsHiddenJobs, job.state == .held, job.due <= now {
                 task.failure = task.failure ?? MoveTask.hiddenJobsFailure
             }
             // The next job of a job group becomes ready when this one is set aside. So no job
@@ -115,7 +115,8 @@ extension Queue {
 
     /// Ends a task that has looked at all its jobs. Jobs that were deleted meanwhile are no failure.
     private func finish(_ task: inout MoveTask) {
-        if followsFormat6, task.movedCount < task.totalCount, let oldest = table.jobs.first,
+        if rules.reportsHiddenJobs, task.movedCount < task.totalCount,
+            let oldest = table.jobs.first,
             oldest.key < task.endID
         {
             task.failure = task.failure ?? MoveTask.hiddenJobsFailure

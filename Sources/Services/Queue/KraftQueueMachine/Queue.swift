@@ -23,7 +23,7 @@ struct Queue: Sendable {
         var tokens: UInt64 = 0
         var refilledAt: UInt64 = 0
         var ackedCount: UInt64 = 0
-        /// Set once the queue follows the rules of format 5: see `QueueOptions`.
+        /// Set by the first command with options: see `QueueRules`.
         var extras: Extras?
         /// The jobs with these ids have yet to follow a change of the queue's delay.
         var staleDelays: Range<UInt64>?
@@ -34,8 +34,9 @@ struct Queue: Sendable {
         /// So a change of the window applies to all keys, and needn't visit them.
         var keyMilliseconds: UInt64
         var moves: [MoveTask] = []
-        /// True or nil, so that a queue of format 5 keeps its bytes.
-        var followsFormat6: Bool?
+        /// Whether the queue follows the present `QueueRules`. True or nil, so that an old queue keeps
+        /// its bytes.
+        var hasPresentRules: Bool?
 
         var isSound: Bool {
             keyMilliseconds <= NewJob.timeLimitMilliseconds && moves.allSatisfy { $0.rate != 0 }
@@ -79,16 +80,15 @@ struct Queue: Sendable {
         return hash.value
     }
 
-    var followsFormat5: Bool { head.extras != nil }
-
-    var followsFormat6: Bool { head.extras?.followsFormat6 == true }
-
-    /// Takes on the rules of a command's format for good, unless they are older than the queue's.
+    /// Takes on the rules of a command for good, unless they are older than the queue's.
     mutating func adoptRules(of options: QueueOptions?, at now: UInt64) {
-        guard let options, options.adoptsFormat6 ? !followsFormat6 : !followsFormat5 else { return }
-        if !followsFormat5 { head.extras = Extras(keyMilliseconds: head.settings.keyMilliseconds) }
-        if options.adoptsFormat6 {
-            head.extras?.followsFormat6 = true
+        let adopted = QueueRules(of: options)
+        guard adopted > rules else { return }
+        if head.extras == nil {
+            head.extras = Extras(keyMilliseconds: head.settings.keyMilliseconds)
+        }
+        if adopted == .present {
+            head.extras?.hasPresentRules = true
             for group in table.leasedGroups { unblock(group, at: now) }
         }
         settingsHash = Queue.hash(of: head)
@@ -105,7 +105,7 @@ struct Queue: Sendable {
             setMoves(moves)
         }
         table = JobTable()
-        if followsFormat5 { keys = RecentKeys() }
+        if rules.purgesKeys { keys = RecentKeys() }
     }
 
     var sizeBytes: Int { 512 + table.sizeBytes + keys.sizeBytes }
@@ -123,7 +123,9 @@ struct Queue: Sendable {
         (head.settings, head.version, head.modifiedAt) = (settings, head.version + 1, wall)
         settingsHash = Queue.hash(of: head)
         if hasOtherRate { fillBucket(at: now) }
-        guard hasOtherDelay, followsFormat6, settings.isFIFO, settings.followsSQS else { return }
+        guard hasOtherDelay, rules.updatesDelays, settings.isFIFO, settings.followsSQS else {
+            return
+        }
         head.staleDelays = 0..<head.nextID
         // In a longer queue, `step` does the rest.
         for _ in 0..<Queue.stepLimit where head.staleDelays != nil { updateNextDelay(at: now) }
@@ -255,7 +257,8 @@ struct Queue: Sendable {
 
     private var line: Line {
         guard head.settings.followsSQS else { return Line(deliveryLimit: 0) }
-        return Line(deliveryLimit: !followsFormat5 ? .max : head.settings.isFIFO ? 1 : 3)
+        guard rules.letsJobsPass else { return Line(deliveryLimit: .max) }
+        return Line(deliveryLimit: head.settings.isFIFO ? 1 : 3)
     }
 
     /// Gives the first job of `staleDelays` the queue's delay, unless it was delivered already.
@@ -272,11 +275,11 @@ struct Queue: Sendable {
     }
 
     /// Starts the first held job of a job group, unless an earlier job of the group is ready,
-    /// delayed or leased. Before format 6, a later job blocks it too.
+    /// delayed or leased.
     private mutating func unblock(_ group: UInt64, at now: UInt64) {
         guard group != 0, let id = table.nextHeld(in: group) else { return }
         if let other = table.blocker(of: group) {
-            guard id < other, followsFormat6 else { return }
+            guard id < other, rules.ignoresLaterJobs else { return }
             if table.jobs[other]?.state != .leased { table.change(other) { $0.state = .held } }
         }
         table.change(id) { [line] in line.start(&$0, at: now) }
@@ -341,7 +344,9 @@ struct Queue: Sendable {
     private func successor(of last: Delivery, at now: UInt64) -> UInt64? {
         let group: UInt64 = last.job.group
         guard group != 0, let id = table.nextHeld(in: group) else { return nil }
-        if followsFormat6, let other = table.blocker(of: group, from: last.id + 1), other < id {
+        if rules.ignoresLaterJobs, let other = table.blocker(of: group, from: last.id + 1),
+            other < id
+        {
             return nil
         }
         return table.jobs.read(id, { $0.due <= now }) == true ? id : nil
@@ -370,7 +375,7 @@ struct Queue: Sendable {
         case (.ack, _):
             return options?.expectsFIFO == true && head.settings.isFIFO ? .notLeased : .done
         case (.extend, .ready), (.extend, .delayed):
-            let isStrict: Bool = head.settings.isFIFO || !followsFormat5
+            let isStrict: Bool = head.settings.isFIFO || !rules.allowsLateExtensions
             return head.settings.followsSQS && isStrict ? .notLeased : .done
         case (.extend, _): return .notLeased
         }
@@ -406,7 +411,7 @@ struct Queue: Sendable {
     /// that limit. A redrive policy replaces the limit too.
     private mutating func fail(_ id: UInt64, because reason: [UInt8], at now: UInt64) {
         let followsSQS = head.settings.followsSQS
-        let hasPolicy: Bool = followsFormat5 && head.settings.redrive != nil
+        let hasPolicy: Bool = rules.prefersRedrivePolicy && head.settings.redrive != nil
         change(id, at: now) { [line] job in
             if !followsSQS || hasPolicy { job.reason = reason }
             guard !followsSQS else { return line.wait(&job, until: now, at: now) }
@@ -452,7 +457,7 @@ struct Queue: Sendable {
         }
         let oldest: Pair<UInt64, UInt64> = Pair(first.value.enqueuedAt, first.key)
         let end: Pair<UInt64, UInt64> =
-            followsFormat5 ? min(oldest, table.oldestLatecomer ?? oldest) : oldest
+            rules.expiresLatecomers ? min(oldest, table.oldestLatecomer ?? oldest) : oldest
         return (end.first + span, end.second)
     }
 

@@ -5,10 +5,6 @@ import KraftMachines
 /// A prepared transaction must be able to commit, so a queue judges its jobs when it is prepared. Their
 /// locks then stand for the room that they will take. An abort drops the locks, and so frees that room.
 extension QueueShard {
-    package static func needsFormat8(command bytes: [UInt8]) -> Bool {
-        QueueCommand.obeysLimits(bytes)
-    }
-
     /// Refuses a job that its queue has no room for. If prepared transactions have taken the room, they may
     /// still abort, so the reply is `full`, after which the coordinator tries again.
     package func checkLimits(

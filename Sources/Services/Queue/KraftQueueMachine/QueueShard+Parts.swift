@@ -5,7 +5,7 @@ import KraftRouting
 /// queue. A parcel has its own key, so the transaction neither copies nor locks the whole queue.
 enum Parcel: Sendable {
     /// These jobs are added when the transaction commits. `wall` is the time of the wall clocks, if
-    /// that differs. It needs format 8.
+    /// that differs.
     case arriving(queue: String, [NewJob], at: UInt64, wall: UInt64?)
     /// This job is removed when the transaction commits.
     case leaving(queue: String, Delivery)
@@ -79,8 +79,8 @@ extension QueueShard: PostponableStateMachine {
             put(.arriving(queue: command.queue, jobs, at: now, wall: wall), for: command.key)
         case .depart: guard parcels?.remove(command.key) != nil else { return .refused(.changed) }
         case .stay(let id):
-            // Only a task's `stay` has options. A program of format 4, or a node with a stale read, takes
-            // the task's jobs for dead letters.
+            // Only a task's `stay` has options. A node with a stale read takes the task's jobs for
+            // dead letters.
             let isInTask: Bool = queues[command.queue]?.moves?.first?.batch.contains(id) == true
             guard queues[command.queue]?.table.jobs[id]?.state == .leaving,
                 isInTask == (command.options != nil)
@@ -145,9 +145,6 @@ extension QueueShard: BuiltInStateMachine {
             change(name) { $0.skipIDs(upTo: time.milliseconds) }
         }
     }
-
-    /// Whether nodes of format 5 can't read this state.
-    package var needsFormat6: Bool { queues.entries().contains { $0.value.followsFormat6 } }
 
     /// The number of jobs in all queues, in any state.
     package var jobCount: Int { queues.entries().reduce(0) { $0 + $1.value.table.jobs.count } }

@@ -247,9 +247,6 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         return (QueueStatus(queue, at: now), jobs, keys)
     }
 
-    /// Tells a test's model which rules a queue follows.
-    package func followsFormat6(_ name: String) -> Bool { queues[name]?.followsFormat6 == true }
-
     // MARK: Keys and sums
 
     public static func key(of command: QueueCommand) -> [UInt8] { Array(command.key.utf8) }

@@ -12,7 +12,7 @@ public struct QueueSnapshot: StateSnapshot {
         /// `part` marks a state that was split off for a transaction. The records of its parcels,
         /// the jobs that arrive or leave in the transaction, follow.
         case part, arriving, leaving
-        /// Since format 8: like `arriving`, and the time of the wall clocks follows.
+        /// Like `arriving`, and the time of the wall clocks follows.
         case arrivingAhead
     }
 

@@ -8,23 +8,17 @@ extension QueueService: BackupParticipant {
     package var contentName: String { "queues" }
 
     package func read(from backup: inout BackupReader) throws(KraftError) -> (any ServiceRestore)? {
-        var needsFormat6: Bool = false
-        func count(_ shard: QueueShard) -> Int {
-            needsFormat6 = needsFormat6 || shard.needsFormat6
-            return shard.jobCount
-        }
         let contents: BackupReader.Contents<QueueShard>? = try backup.read(
             TaskQueues.keyspace, TaskQueues.division, mayBeAlone: true, counting: "jobs",
-            by: count, { QueueShard() }
+            by: { $0.jobCount }, { QueueShard() }
         )
-        return contents.map { QueueRestore(contents: $0, needsFormat6: needsFormat6) }
+        return contents.map { QueueRestore(contents: $0) }
     }
 }
 
 /// The queues of a backup. All of them are in one keyspace.
 private struct QueueRestore: ServiceRestore {
     var contents: BackupReader.Contents<QueueShard>
-    let needsFormat6: Bool
 
     /// Exchanges the outcomes of transactions with another keyspace of the backup, so that a
     /// transaction that spans both commits in both or in neither.
@@ -34,12 +28,6 @@ private struct QueueRestore: ServiceRestore {
     }
 
     func steps(into cluster: BackupCluster, isDryRun: Bool) async throws -> [BackupCluster.Step] {
-        guard !needsFormat6 || cluster.format.rawValue >= 6 else {
-            throw KraftError(
-                .conflict,
-                "the backup's queues need format 6, but the cluster uses format \(cluster.format): "
-                    + "start all its nodes with this version")
-        }
         return [
             try await cluster.step(
                 restoring: contents, into: TaskQueues.keyspace, owner: "all queues",

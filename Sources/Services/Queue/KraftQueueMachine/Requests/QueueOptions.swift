@@ -1,26 +1,18 @@
 import KraftMachines
 
-/// What a command has in addition to its action from format 5 on. The public enums of commands and
-/// replies can't gain cases, because programs switch over them.
+/// What a command has in addition to its action. The public enums of commands and replies can't
+/// gain cases, because programs switch over them.
 ///
-/// The first command with options, even with none set, brings its queue under the rules of format 5.
-/// Nodes of format 4 can't read such a command.
+/// Options, even with none set, also change the rules that an old queue follows: see `QueueRules`.
 package struct QueueOptions: Hashable, Sendable {
-    package static let firstFormat: UInt16 = 5
-
-    /// Brings the queue under the rules of format 6. Nodes of format 5 can't read such a command.
-    ///
-    /// - A job that is given back doesn't wait for the later jobs of its job group.
-    /// - The messages of a FIFO queue follow a change of its delay.
-    /// - A `MoveTask` fails if it leaves jobs behind that it has set out to move.
-    package var adoptsFormat6: Bool = false
+    /// Brings the queue under the present `QueueRules`.
+    package var upgradesQueue: Bool = false
     /// The command comes from an SQS client that takes the queue for a FIFO queue. An enqueue is then
     /// all or nothing, and an ack must come before its lease ends.
     package var expectsFIFO: Bool = false
     /// The jobs of an `arrive` leave another queue, so they need no further memory.
     package var isMove: Bool = false
-    /// The queue refuses an `arrive` as it would refuse an `enqueue`. Nodes of format 7 can't read such a
-    /// command.
+    /// The queue refuses an `arrive` as it would refuse an `enqueue`.
     package var obeysLimits: Bool = false
     /// Identifies a lease of a FIFO queue. A retry gets the same jobs while they are leased.
     package var attempt: UInt64?
@@ -53,7 +45,7 @@ package enum MoveOrder: Hashable, Codable, BinaryCodable, Sendable {
 
 extension QueueOptions: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        let flags: UInt8 = (expectsFIFO ? 1 : 0) | (adoptsFormat6 ? 2 : 0) | (obeysLimits ? 4 : 0)
+        let flags: UInt8 = (expectsFIFO ? 1 : 0) | (upgradesQueue ? 2 : 0) | (obeysLimits ? 4 : 0)
         writer.write(flags)
         isMove.encode(into: &writer)
         attempt.encode(into: &writer)
@@ -66,7 +58,7 @@ extension QueueOptions: BinaryCodable {
         let flags: UInt8 = try reader.read()
         guard flags <= 7 else { throw ByteReader.Malformed() }
         expectsFIFO = flags & 1 != 0
-        adoptsFormat6 = flags & 2 != 0
+        upgradesQueue = flags & 2 != 0
         obeysLimits = flags & 4 != 0
         isMove = try reader.readFlag()
         attempt = try UInt64?(from: &reader)

@@ -42,7 +42,7 @@ public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
 }
 
 /// Further queries. `QueueQuery` can't gain cases, because programs switch over it. So these are values
-/// of its cases that mean nothing else. A node of format 4 finds nothing for them.
+/// of its cases that mean nothing else.
 extension QueueQuery {
     /// A list of jobs ends when it has this size.
     package static var answerLimitBytes: Int { Queue.replyLimitBytes }
@@ -96,9 +96,9 @@ public struct QueueStatus: Hashable, Codable, BinaryCodable, Sendable {
     public var nextID: UInt64
     public var enqueuedCount: UInt64
     public var ackedCount: UInt64
-    /// The part of `sizeBytes` that idempotency keys take. Nil from a node of format 4.
+    /// The part of `sizeBytes` that idempotency keys take.
     package var keyBytes: Int?
-    /// Nil while the queue follows the rules of format 4. Without notes, it is empty.
+    /// Nil until the queue gets a command with options. Without notes, it is empty.
     package var moves: [MoveTask]?
 
     init(_ queue: Queue, at now: UInt64, hasNotes: Bool = true) {

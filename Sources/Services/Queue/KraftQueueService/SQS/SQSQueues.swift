@@ -63,10 +63,6 @@ struct SQSQueues {
         guard target.settings.isFIFO == settings.isFIFO else {
             throw SQSError.invalid("RedrivePolicy: both queues or neither must be FIFO")
         }
-        if !settings.followsSQS, !(await queues.hasOptions) {
-            throw KraftError.needsFormat5(
-                "a redrive policy on a queue that Kraft's routes have made")
-        }
     }
 
     private func change(_ body: (inout QueueSettings) throws -> Void) async throws {
