@@ -64,23 +64,6 @@ import Testing
         }
     }
 
-    @Test func `a filter needs format 6 if an earlier node could match more points`() throws {
-        let bounds: [JSON] = [
-            9_007_199_254_740_991, .number(1e300), .number(1.7e18), -9_007_199_254_740_992,
-            .unsigned(.max), "2024-02-09",
-        ]
-        let filters = try bounds.map { try Filter(["must_not": filter("lt", $0)]) }
-        #expect(filters.map(\.needsFormat6) == [false, false, false, true, true, true])
-        #expect(filters[2].using(integerIndex).needsFormat6)
-        let large = JSON.integer(Self.border)
-        let others: [JSON] = [
-            filter("lte", large), filter("lt", large), ["must_not": filter("lte", large)],
-            filter("lte", "2024-02-09"), ["must_not": ["must_not": filter("lt", "2024-02-09")]],
-        ]
-        let needs = try others.map { try Filter($0).needsFormat6 }
-        #expect(needs == [true, false, false, false, false])
-    }
-
     @Test func `dates are compared to the nanosecond unless they are indexed`() throws {
         let dates = (0...2).map { JSON.string("1969-01-01T00:00:00.00000100\($0)Z") }
         func counts(_ fields: [IndexedField]) throws -> [Int] {

@@ -12,7 +12,7 @@ package struct Catalog: RecordStateMachine {
     /// The record is encoded on each change, and is sent whole to nodes without a replica.
     private static let sizeLimitBytes = 2 << 20
     /// No real log is this long. The index of a command reaches it only after a recovery from a
-    /// lost quorum has made the group's indexes jump ahead, which needs format 5.
+    /// lost quorum has made the group's indexes jump ahead.
     private static let firstSkippedIndex: UInt64 = 1 << 48
     /// A recovery raises the index by about this much for each second since the previous recovery.
     private static let leastJump: UInt64 = 1 << 20
@@ -23,7 +23,7 @@ package struct Catalog: RecordStateMachine {
         package var lastNumber: UInt64 = 0
         package var collections: [CollectionSpec] = []
         /// Ranges of numbers that were skipped, because entries lost in a recovery may have issued
-        /// them. Nil until that happens, for compatibility with nodes before format 5.
+        /// them. Nil until that happens.
         var skipped: [Range<UInt64>]?
 
         /// Whether this catalog has issued the number. If it has, and no listed collection has the
@@ -47,9 +47,8 @@ package struct Catalog: RecordStateMachine {
     package enum Command: Codable, BinaryCodable {
         case create(CollectionSpec)
         case delete(String)
-        /// Sets the index of a payload field in the named collection. A nil type removes the index.
+        /// Only old entries have it: see `CollectionSpec.applyOldIndexCommand`.
         case index(String, path: String, type: String?)
-        // From format 5 on:
         /// Takes over the graphs, modifiers, indexes and settings, if the revision is still the same.
         case update(CollectionSpec)
         /// Makes all of these changes, or none.
@@ -127,10 +126,7 @@ package struct Catalog: RecordStateMachine {
             return position(of: name).map { .done(state.collections.remove(at: $0)) } ?? .missing
         case .index(let name, let path, let type):
             guard let offset = position(of: name) else { return .missing }
-            state.collections[offset].indexes.removeAll { $0.path.utf8.elementsEqual(path.utf8) }
-            if let type { state.collections[offset].indexes.append(IndexedField(path, type: type)) }
-            let spec = state.collections[offset]
-            return spec.indexes.count <= CollectionSpec.indexLimit ? .done(spec) : .full
+            return state.collections[offset].applyOldIndexCommand(path: path, type: type)
         case .update(let wanted):
             guard let offset = position(of: wanted.name) else { return .missing }
             var spec: CollectionSpec = state.collections[offset]

@@ -61,7 +61,6 @@ package struct IndexedField: Hashable, Codable, Sendable {
     package var path: String
     /// The index type, by its name in Qdrant.
     package var type: String
-    // From format 5 on:
     /// The limits on the length of the words that count in a text.
     package var shortestWord: Int?
     package var longestWord: Int?
@@ -117,7 +116,6 @@ package struct CollectionSpec: Hashable, Codable, Sendable {
     /// The borders between the initial shards when sharding by range. Nil when sharding by hash.
     package var borders: [String]?
     package var indexes: [IndexedField] = []
-    // From format 5 on:
     package var sparse: [SparseSpec]?
     /// Further names of the collection.
     package var aliases: [String]?

@@ -183,22 +183,6 @@ package indirect enum Filter: Sendable {
         }
     }
 
-    /// Whether a node of format 5 could match points that this filter excludes, because it rounds
-    /// integers and overlooks some dates.
-    package var needsFormat6: Bool { widensInFormat5(isNegated: false) }
-
-    private func widensInFormat5(isNegated: Bool) -> Bool {
-        switch self {
-        case .atLeast(_, let parts): parts.contains { $0.widensInFormat5(isNegated: isNegated) }
-        case .not(let part): part.widensInFormat5(isNegated: !isNegated)
-        case .range(_, let range): range.widensIfRounded(isNegated: isNegated)
-        case .dates: isNegated
-        case .indexedRange(_, let range, let kind):
-            kind == .datetime ? isNegated : range.widensIfRounded(isNegated: isNegated)
-        default: false
-        }
-    }
-
     /// Narrows a search to candidates, such as ids or shards. Every matching point has at least one
     /// of the returned items, which may repeat. Returns nil if the filter can't be narrowed.
     ///

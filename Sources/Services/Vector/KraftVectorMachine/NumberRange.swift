@@ -59,14 +59,5 @@ package struct NumberRange: Sendable {
         return NumberRange(bounds: bounds)
     }
 
-    /// Whether the range, or its negation, could match more values if they were compared as `Double`s.
-    /// Rounding makes a bound equal to its neighbours, so only an inclusive bound admits more values.
-    func widensIfRounded(isNegated: Bool) -> Bool {
-        bounds.contains {
-            $0.isInclusive != isNegated && !$0.roundsValues
-                && (0x1p53...0x1p64).contains($0.number.rounded.magnitude)
-        }
-    }
-
     func contains(_ number: ExactNumber) -> Bool { least <= number && number <= most }
 }

@@ -2,7 +2,6 @@ import KraftMachines
 
 /// A command of `VectorShard`: a change of one point, which goes through the shard's Raft log.
 package struct PointCommand: Sendable {
-    /// `setVectors` needs format 5.
     package enum Action: UInt8, Sendable { case put, delete, setPayload, setVectors }
 
     package var action: Action
@@ -30,7 +29,7 @@ package struct ShardQuery: Sendable {
         case frequencies
     }
 
-    /// What a query can have from format 5 on.
+    /// The optional parts of a query.
     package struct Extras: Codable, BinaryCodable, Sendable {
         /// For a sparse vector: its indices. `vector` has its values, and `vectorIndex` counts only the
         /// collection's sparse vectors.
@@ -65,7 +64,7 @@ package struct ShardQuery: Sendable {
     package init(_ work: Work) { self.work = work }
 
     /// Whether a replica replaces `effort` by the one that its `RecallCheck` has found. It is kept in
-    /// `start`, which a search of format 4 ignores.
+    /// `start`, which a search doesn't need.
     package var adaptsEffort: Bool {
         get { !start.isEmpty }
         set { start = newValue ? [0] : [] }
@@ -121,8 +120,7 @@ package struct ShardAnswer: Sendable {
     package var indexedCount = 0
     package var frequencies: [UInt32] = []
 
-    /// For statistics. It is kept in fields that format 4 ignores there, and is nil
-    /// from a node of that format.
+    /// For statistics. It is kept in fields that statistics don't need.
     package var health: ShardHealth? {
         get {
             hits.first.map {

@@ -107,7 +107,8 @@ final class Collections: Sendable {
         let budget: @Sendable () -> IndexBudget = await indexBudget()
         do throws(KraftError) {
             let keyspace = try await kraft.keyspace(
-                VectorService.keyspace(spec.number), spec.division, settings: settings,
+                VectorService.keyspace(spec.number), KeyspaceRouting(spec.division),
+                settings: settings,
                 voters: spec.voters.isEmpty ? nil : spec.voters.map { NodeID($0) }
             ) {
                 VectorShard(
@@ -148,21 +149,6 @@ final class Collections: Sendable {
     }
 
     // MARK: Changing
-
-    var hasFormat5: Bool {
-        get async { (try? await requireFormat5(for: "")) != nil }
-    }
-
-    func requireFormat5(for feature: String) async throws(KraftError) {
-        try await require(.withHybridSearch, for: feature)
-    }
-
-    /// Throws `unavailable`, and not `conflict`, which clients take for "it exists".
-    func require(_ format: FormatVersion, for feature: String) async throws(KraftError) {
-        do { try await kraft.require(format, for: feature) } catch {
-            throw KraftError(.unavailable, error.message)
-        }
-    }
 
     func change(_ command: Catalog.Command, _ timeout: Duration) async throws(KraftError)
         -> Catalog.Reply
@@ -235,11 +221,4 @@ extension KraftError {
     static func noCollection(_ name: String) -> KraftError {
         KraftError(.notFound, "Collection `\(name.excerpt(255))` doesn't exist!")
     }
-}
-
-extension FormatVersion {
-    /// The first format with sparse vectors, and in which collections change and have aliases.
-    static var withHybridSearch: FormatVersion { FormatVersion(5) }
-    /// The first format in which every node compares integers exactly, and reads all of Qdrant's dates.
-    static var withExactRanges: FormatVersion { FormatVersion(6) }
 }

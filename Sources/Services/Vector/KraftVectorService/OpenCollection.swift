@@ -80,8 +80,7 @@ final class OpenCollection: Sendable {
         var (query, spec) = (query, spec)
         if selection.filter != nil || query.extras.order != nil,
             case let fields = spec.indexes.filter(\.changesMatches),
-            !fields.isEmpty,
-            await keyspace.formatNumber ?? 0 >= FormatVersion.withHybridSearch.rawValue
+            !fields.isEmpty
         {
             query.extras.fields = fields
         }

@@ -94,7 +94,7 @@ private struct VectorRestore: ServiceRestore {
                     .conflict,
                     "the cluster has an alias with the name of the collection \(spec.name)")
             } else {
-                try VectorRestore.rehearse(contents, forNew: spec, in: cluster.format)
+                try VectorRestore.rehearse(contents, forNew: spec)
                 missing.append((spec, contents))
             }
         }
@@ -129,15 +129,15 @@ private struct VectorRestore: ServiceRestore {
         return steps
     }
 
-    /// Checks that the cluster's format can load the data of each shard, for a collection that
+    /// Checks that a group can load the data of each shard, for a collection that
     /// doesn't exist yet.
     private static func rehearse(
-        _ contents: Contents, forNew spec: CollectionSpec, in format: FormatVersion
+        _ contents: Contents, forNew spec: CollectionSpec
     ) throws(KraftError) {
         let table = try KeyspaceTable(VectorService.keyspace(spec.number), spec.division)
         for part in table.firstGroups.compactMap({ table.firstPart(of: $0) }) {
             for var load in try contents.loads(for: [part]) {
-                try format.checkSlice(of: load.measureSlices())
+                try Parcel.checkSlice(of: load.measureSlices())
             }
         }
     }

@@ -16,8 +16,8 @@ struct PointIndex {
         var point: StoredPoint?
     }
 
-    /// Format 1 has graphs without families and hubs.
-    private static let format: UInt32 = 2
+    /// The version of the cache file. Version 1 has graphs without families and hubs.
+    private static let version: UInt32 = 2
 
     let vectors: [VectorSpec]
     /// The state of the shard that the index reflects.
@@ -39,7 +39,7 @@ struct PointIndex {
     private var posted: [Bool] = []
     /// The last `RecallCheck` of each graph, by its position.
     var samples: [Int: RecallSample] = [:]
-    /// Whether the graphs were begun by the rules of format 1, which odd points can spoil.
+    /// Whether the graphs were begun by the rules of version 1, which odd points can spoil.
     private(set) var isOutdated: Bool = false
 
     /// An empty index. `records` gives a sample for the codes' center, and the capacity to reserve.
@@ -136,7 +136,7 @@ struct PointIndex {
             codes.count == vectors.count && graphs.count == vectors.count,
             "each vector must have its codes and its graph")
         var writer = ByteWriter()
-        writer.write(PointIndex.format)
+        writer.write(PointIndex.version)
         writer.write(PointIndex.hash(of: vectors))
         isOutdated.encode(into: &writer)
         writer.write(UInt32(slots.count))
@@ -162,18 +162,18 @@ struct PointIndex {
 
     init(_ vectors: [VectorSpec], from reader: inout ByteReader) throws(ByteReader.Malformed) {
         self.init(vectors, like: Records())
-        let format: UInt32 = try reader.read()
-        guard (1...PointIndex.format).contains(format),
+        let version: UInt32 = try reader.read()
+        guard (1...PointIndex.version).contains(version),
             try reader.read() == PointIndex.hash(of: vectors)
         else { throw ByteReader.Malformed() }
-        isOutdated = format == 1 ? true : try reader.readFlag()
+        isOutdated = version == 1 ? true : try reader.readFlag()
         for slot in 0..<(try reader.read(UInt32.self)) {
             slots.append(Slot(key: try reader.readNumbers(), vectorHash: try reader.read()))
             slotsByKey[slots[Int(slot)].key] = slot
         }
         for index in vectors.indices {
             try codes[index].load(from: &reader)
-            try graphs[index].load(from: &reader, hasFamilies: format > 1)
+            try graphs[index].load(from: &reader, hasFamilies: version > 1)
             guard codes[index].count == slots.count, graphs[index].count == slots.count else {
                 throw ByteReader.Malformed()
             }

@@ -34,11 +34,6 @@ struct CollectionCalls {
         case .create:
             try CollectionSpec.check(name: call.name, as: "collection")
             var spec = try CollectionSpec(call.name, creation: call.body)
-            if spec.sparse != nil || call.body["metadata"]?.members.isEmpty == false {
-                try await collections.requireFormat5(
-                    for: "a collection with sparse vectors or metadata")
-            }
-            if await !collections.hasFormat5 { spec.settings = nil }
             // Read the catalog first. After that this node knows whether the cluster places
             // replicas automatically, which `voters` depends on.
             _ = try await collections.spec(call.name, .linearizable, call.timeout)
@@ -50,7 +45,6 @@ struct CollectionCalls {
                 ShardQuery(.stats), Selection(nil), .linearizable, call.timeout)
             return true
         case .update:
-            try await collections.requireFormat5(for: "changing a collection")
             try await update { spec async throws(KraftError) in
                 let factor: Int = await collections.replicationFactor(of: spec, call.timeout)
                 spec = try spec.changed(by: call.body, replicationFactor: factor)
@@ -58,9 +52,6 @@ struct CollectionCalls {
             return true
         case .createIndex:
             let field: IndexedField = try index()
-            if field.type == "datetime" || field.shortestWord ?? field.longestWord != nil {
-                try await collections.requireFormat5(for: "this index")
-            }
             try await setIndex(at: field.path, to: field)
         default: try await setIndex(at: call.subject, to: nil)
         }
@@ -68,10 +59,6 @@ struct CollectionCalls {
     }
 
     private func setIndex(at path: String, to field: IndexedField?) async throws(KraftError) {
-        guard await call.collections.hasFormat5 else {
-            _ = try await change(.index(call.name, path: path, type: field?.type))
-            return
-        }
         try await update { spec in
             spec.indexes.removeAll { $0.path.utf8.elementsEqual(path.utf8) }
             if let field { spec.indexes.append(field) }

@@ -137,15 +137,9 @@ extension CollectionSpec {
         return spec
     }
 
-    /// The stored settings. For a collection of format 4, those that its spec stands for.
+    /// The stored settings. An old collection has none: see `impliedSettings`.
     var allSettings: JSON {
-        if let stored = settings.flatMap({ try? JSON(parsing: Array($0.utf8)) }) { return stored }
-        let graph: JSON? = vectors.first?.graphJSON
-        let named: [JSON.Member] = vectors.map {
-            let own: JSON = $0.graphJSON == graph ? $0.json.keeping(["size", "distance"]) : $0.json
-            return JSON.Member(name: $0.name, value: own)
-        }
-        return ["vectors": .object(named), "hnsw_config": graph ?? [:]]
+        settings.flatMap { try? JSON(parsing: Array($0.utf8)) } ?? impliedSettings
     }
 
     /// The body of a request that creates a collection with this spec.
@@ -169,8 +163,8 @@ extension CollectionSpec {
 }
 
 extension VectorSpec {
-    fileprivate var graphJSON: JSON { ["m": JSON(linkCount), "ef_construct": JSON(buildEffort)] }
-    fileprivate var json: JSON {
+    var graphJSON: JSON { ["m": JSON(linkCount), "ef_construct": JSON(buildEffort)] }
+    var json: JSON {
         ["size": JSON(size), "distance": .string(distance.rawValue), "hnsw_config": graphJSON]
     }
 

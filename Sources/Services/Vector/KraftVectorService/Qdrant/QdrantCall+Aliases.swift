@@ -34,7 +34,6 @@ extension QdrantCall {
                     actions[index], known: ["create_alias", "rename_alias", "delete_alias"],
                     at: "actions[\(index)]."))
         }
-        try await collections.requireFormat5(for: "an alias")
         try await checkPresentCollections(of: changes)
         switch try await collections.change(.aliases(changes), timeout) {
         case .switched: return true

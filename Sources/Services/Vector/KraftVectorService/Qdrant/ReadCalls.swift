@@ -171,7 +171,6 @@ struct ReadCalls: Sendable {
         guard start != nil || fields["start_from"] == nil else {
             throw fields.refusal("start_from", "must be a number or a date")
         }
-        try await call.collections.requireFormat5(for: "order_by")
         let order: PointOrder = PointOrder(by: key, isDescending: direction == "desc", from: start)
         var query: ShardQuery = ShardQuery(.list)
         (query.extras.order, query.limit, query.wantsPayloads) = (order, limit, true)

@@ -46,18 +46,6 @@ struct WriteCalls {
 
     func result() async throws(KraftError) -> JSON {
         let writes: [Write] = call.operation == .batch ? try batch() : [try write()]
-        for case .edit(let edit) in writes where edit.readsVectors {
-            try await call.collections.requireFormat5(for: "changing a point's vectors")
-        }
-        // Any replica may choose the points of an edit, including one that isn't upgraded.
-        for case .edit(let edit) in writes {
-            guard let filter = edit.selection.filter,
-                filter.needsFormat6 || filter.using(spec.indexes).needsFormat6
-            else { continue }
-            try await call.collections.require(
-                .withExactRanges,
-                for: "a write by a negated range of dates, or up to an integer beyond 2^53")
-        }
         var progress = OpenCollection.Progress()
         for write in writes { try await perform(write, &progress) }
         return call.operation == .batch
