@@ -23,7 +23,7 @@ final class ScriptedNodes: Sendable {
     }
 
     enum Sessions: Sendable {
-        /// Like nodes of format 3, which don't know brief ones.
+        /// Like nodes that don't know the time yet, and so give out no brief ones.
         case opened
         case brief
         case refused
@@ -60,9 +60,8 @@ final class ScriptedNodes: Sendable {
     ) -> Result<HTTPClientAnswer, HTTPClientError> {
         state.withLock { state in
             if request.url.contains("/v1/sessions?") {
-                let isBrief = request.url.contains("&brief=true")
+                let isBrief = sessions == .brief && request.url.contains("&brief=true")
                 if sessions == .refused { return .success(ScriptedNodes.answer(501, "")) }
-                if isBrief, sessions == .opened { return .success(ScriptedNodes.answer(400, "")) }
                 state.sessionCount += 1
                 let token = "\(isBrief ? "b" : "s")\(state.sessionCount)"
                 let session = #"{"session":"\#(token)","ttl_ms":60000,"brief":\#(isBrief)}"#

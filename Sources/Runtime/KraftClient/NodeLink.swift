@@ -46,8 +46,6 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private let hello: [UInt8]
     private let credentials: ClientCredentials
     private let clientLoop: ClientLoop
-    /// False once the node has refused a request with a trace, as a node of format 4 does.
-    private var takesTraces: Bool = true
     private var state = State.closed
     private var socket: TCPConnection?
     private var frames = ClientFrames(sizeLimitBytes: ClientFrames.answerSizeLimitBytes + 8)
@@ -92,24 +90,12 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
             return then(NodeAnswer(KraftError(.overloaded, "too many feeds wait for \(address)")))
         }
         var writer = ByteWriter(capacity: 128)
-        guard takesTraces, !request.trace.isEmpty else {
+        if request.trace.isEmpty {
             request.encode(into: &writer)
-            return send(writer.bytes, request.timeoutMilliseconds, then)
+        } else {
+            request.writeWithTrace(to: &writer)
         }
-        request.writeWithTrace(to: &writer)
-        send(writer.bytes, request.timeoutMilliseconds) { [self] answer in
-            guard case .failed(_, let text, let details) = answer.content,
-                KraftError(received: .notFound, text, reason: details.reason).reason
-                    == .unknownRequest
-            else { return then(answer) }
-            var plain: KeyspaceRequest = request
-            plain.trace = [:]
-            ask(plain) { [self] answer in
-                // A node that is shutting down refuses both.
-                if case .done = answer.content { takesTraces = false }
-                then(answer)
-            }
-        }
+        send(writer.bytes, request.timeoutMilliseconds, then)
     }
 
     /// Closes the connection for good. Can be called from any thread.
@@ -206,7 +192,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         case .done(let bytes):
             let welcome = ByteReader.value(ClientWelcome.self, of: bytes, as: .reply)
             requestSizeLimitBytes = Int(clamping: welcome?.requestSizeLimitBytes ?? .max)
-            (state, takesTraces) = (.open, true)
+            state = .open
             connectTimeout.record(attemptOf: loop.now - connectStart)
             failure = nil
             silentSince = loop.now

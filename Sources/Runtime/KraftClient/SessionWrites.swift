@@ -6,8 +6,8 @@ import Synchronization
 /// Sends the writes of a `KeyValueClient` in sessions, so that a retried write takes effect once.
 ///
 /// Every write gets a ticket (a session and a sequence number) from a `SessionPool`. If the pool
-/// has none, one task opens a session while the writes wait. The session is *brief* if the cluster
-/// supports that: such a session needs no log entry, so it can start without any group being
+/// has none, one task opens a session while the writes wait. The session is usually *brief*:
+/// such a session needs no log entry, so it can start without any group being
 /// available.
 final class SessionWrites: Sendable {
     private struct State {
@@ -119,16 +119,9 @@ final class SessionWrites: Sendable {
     {
         let ttl = SessionPool.timeToLive.wholeMilliseconds
         let query = "&ttl_ms=\(ttl)" + (mayBeBrief ? "&brief=true" : "")
-        do throws(KraftError) {
-            let answer = try await nodes.ask(
-                NodeRequest(method: .post, path: "/v1/sessions", query: query),
-                as: SessionInfo.self,
-                deadline: deadline)
-            return (answer.session, answer.brief == true)
-        } catch {
-            // Nodes of older releases (format 3) reject the parameter `brief`.
-            guard mayBeBrief, error.code == .badRequest else { throw error }
-            return try await askForSession(mayBeBrief: false, until: deadline)
-        }
+        let answer = try await nodes.ask(
+            NodeRequest(method: .post, path: "/v1/sessions", query: query), as: SessionInfo.self,
+            deadline: deadline)
+        return (answer.session, answer.brief == true)
     }
 }

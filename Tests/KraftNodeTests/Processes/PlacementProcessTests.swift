@@ -455,19 +455,6 @@ extension ProcessTests {
             }
         }
 
-        @Test("clients can't speak for nodes")
-        func forged() async throws {
-            try await TestCluster.with(nodes: 1, flags: Self.flags) { cluster in
-                for path in [
-                    "/v1/cluster/reports", "/v1/groups/kv-0/sessions", "/v1/groups/kv-0/give",
-                ] {
-                    let answer = try await cluster.send(
-                        .post, path, to: 1, body: [1], headers: [("Kraft-Forwarded", "2")])
-                    #expect(answer.status == 404, "\(answer.text)")
-                }
-            }
-        }
-
         /// Waits until plans of these kinds are listed. Only the directory's leader knows them, and a new
         /// one not at once.
         private func waitForPlans(_ kinds: [String], _ cluster: TestCluster) async throws {

@@ -15,10 +15,6 @@ extension ProcessTests {
                 try await cluster.start(2)
                 try await cluster.waitUntilReady()
                 for id in 1...2 {
-                    _ = try await eventually("the newest format on node \(id)") {
-                        let info = try await cluster.send(.get, "/v1/cluster/info", to: id)
-                        return info["format"] == "\(FormatVersion.newest.rawValue)" ? true : nil
-                    }
                     try await check(cluster, through: id)
                 }
             }
@@ -61,7 +57,7 @@ extension ProcessTests {
             #expect(try await send(.get).status == 404)
         }
 
-        @Test("what needs format 4 is refused while a node lags, and the rest works")
+        @Test("they all work while a founder has never started")
         func lagging() async throws {
             try await TestCluster.with(groups: 1, started: [1, 2]) { cluster in
                 func put(_ header: String) async throws -> Answer {
@@ -70,8 +66,7 @@ extension ProcessTests {
                 }
                 #expect(try await put("If-None-Match").status == 200)
                 #expect(try await put("If-None-Match").status == 412)
-                let refused = try await put("If-Match")
-                #expect(refused.status == 409 && refused.text.contains("node 3"), "\(refused.text)")
+                #expect(try await put("If-Match").status == 200)
             }
         }
     }

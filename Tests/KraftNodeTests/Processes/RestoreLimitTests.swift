@@ -8,7 +8,7 @@ private enum Scale {
     static let isFull = ProcessInfo.processInfo.environment["KRAFT_FULL_SIZE"] != nil
     /// Items have about 1 MiB, the most that each service takes. A queue holds 1 GiB.
     static let jobCount = isFull ? 1_024 : 4
-    /// More than one slice holds, or than a cluster of format 4 takes at once.
+    /// More than one slice holds.
     static let itemCount = isFull ? 300 : 4
     static let limit = isFull ? Duration.seconds(900) : HangLimit.run
 }

@@ -174,16 +174,14 @@ import Testing
             }
             for (isWide, lists) in [(false, Self.limited), (true, Self.wide)] {
                 for (role, line) in lists.flatMap({ list in list.value.map { (list.key, $0) } }) {
-                    let isHidden = try visit(line).options.contains(.nodesOnly)
+                    _ = try visit(line)
                     let posing = [(name: "Kraft-Forwarded", value: "2")]
                     #expect(try await node.send(line, as: nil, posing).status == 401, "\(line)")
                     for holder in holders {
                         let status = try await node.send(line, as: holder.token).status
                         let isAllowed = holder.role >= role && !(isWide && holder.isLimited)
                         #expect(
-                            isHidden
-                                ? [403, 404].contains(status)
-                                : status != 401 && (status != 403) == isAllowed,
+                            status != 401 && (status != 403) == isAllowed,
                             "\(line) as \(holder.role), limited: \(holder.isLimited): \(status)")
                     }
                 }

@@ -229,29 +229,6 @@ struct BackupKeysTests {
         }
     }
 
-    @Test func `a backup is whole when each key has one owner`() throws {
-        func areWhole(_ intervals: [[(String, String?)]], _ router: String = "range") -> Bool {
-            let groups = intervals.map { intervals in
-                var group = GroupInfo()
-                group.intervals = intervals.map { .init(start: $0.0, end: $0.1) }
-                return group
-            }
-            return GroupInfo.areWhole(groups, router: router)
-        }
-        #expect(areWhole([[("", nil)]]))
-        #expect(areWhole([[("", "b"), ("m%2F", nil)], [("b", "m%2F")], []]))
-        #expect(!areWhole([]))
-        #expect(!areWhole([[("", "b")], [("c", nil)]]))
-        #expect(!areWhole([[("", "b")], [("b", "c")]]))
-        #expect(!areWhole([[("a", nil)]]))
-        #expect(!areWhole([[("", nil)], [("b", "c")]]))
-        #expect(!areWhole([[("", "b"), ("b", nil)], [("b", "c")]]))
-        let (zero, half) = (String(repeating: "0", count: 16), "8000000000000000")
-        #expect(areWhole([[(half, nil)], [(zero, half)]], "hash"))
-        #expect(!areWhole([[(half, nil)], [(zero, half)]]))
-        #expect(!areWhole([[(half, nil)]], "consistent-hash"))
-    }
-
     @Test func `a group's keys are read as nodes show them`() throws {
         let text =
             #"{"name":"a","epoch":3,"state":"running","role":"leader","term":1,"commit_index":1,"#

@@ -10,7 +10,7 @@ import KraftServer
 /// `kraft-node backup`: downloads the state of a running cluster's groups into a folder.
 ///
 /// It normally takes a "cut": a state that all groups had at the same moment, which `ClusterBackup`
-/// coordinates. With `--group`, or if some nodes are too old for cuts, it downloads each group from
+/// coordinates. With `--group`, it downloads each group from
 /// its leader separately. The manifest is written last, and marks the backup as complete.
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -105,7 +105,7 @@ struct BackupCommand: AsyncParsableCommand {
             defer { if !isWhole { unfinished.abandon() } }
             var items: [BackupManifest.Item] = []
             var companions: [String] = []
-            if options.group.isEmpty, cluster.knowsCuts {
+            if options.group.isEmpty {
                 do {
                     (items, companions) = try await takeCut(
                         of: cluster, into: unfinished, begun: begun)
@@ -113,10 +113,6 @@ struct BackupCommand: AsyncParsableCommand {
                     await offerToLeaveOut(in: cluster, after: error)
                     throw error
                 }
-            } else if options.group.isEmpty {
-                complain(
-                    "warning: not all nodes are upgraded, so \(BackupCommand.notOneCut)")
-                items = try await backUpAll(of: cluster, into: folder)
             } else {
                 if names.count > 1 { complain("warning: with --group, \(BackupCommand.notOneCut)") }
                 for name in names { items.append(try await back(up: name, cluster, into: folder)) }
@@ -231,42 +227,6 @@ struct BackupCommand: AsyncParsableCommand {
 
     private func report(_ item: BackupManifest.Item) {
         options.tell("\(item.name): up to \(item.index), \(item.bytes) bytes")
-    }
-
-    /// The most further passes of `backUpAll` while keys are moving between groups.
-    private static let retryLimit = 10
-
-    /// Backs up all groups one by one, for nodes that can't take a cut. A group whose key ranges
-    /// have changed meanwhile is backed up again, until each key is in exactly one file.
-    private func backUpAll(
-        of cluster: ClusterClient, into folder: BackupFolder
-    ) async throws -> [BackupManifest.Item] {
-        var items: [String: BackupManifest.Item] = [:]
-        for pass in 0...BackupCommand.retryLimit {
-            // The first pass backs everything up, and the second usually only confirms it.
-            if pass > 1 { try await Task.sleep(for: .seconds(1)) }
-            let names = Set(await cluster.groups().map(\.name)).sorted()
-            var owned: [GroupInfo] = []
-            for name in names {
-                guard let keys = try await cluster.keys(of: name) else { continue }
-                if items[name]?.epoch == keys.epoch {
-                    owned.append(keys)
-                } else {
-                    items[name] = try await back(up: name, cluster, into: folder)
-                }
-            }
-            // The epoch is the version of a group's key ranges, so these files have the ranges in
-            // `owned`.
-            if owned.count == names.count,
-                GroupInfo.areWhole(owned, router: cluster.sharding.router)
-            {
-                return names.compactMap { items[$0] }
-            }
-        }
-        throw KraftError(
-            .unavailable,
-            "keys are moving between groups, and wouldn't all be in the backup. Run the command "
-                + "again when /v1/plans shows no split, merge or move that is running")
     }
 
     private func back(

@@ -16,14 +16,12 @@ struct ClusterClient {
     private(set) var sharding: ShardingInfo
     /// The nodes that are asked at the HTTP addresses that they have announced.
     let direct: [UInt32: NodeClient]
-    /// The announced addresses to try if `entry` is of a release that doesn't forward backups.
-    let fallbacks: [UInt32: NodeClient]
 
     /// How long a node may take to describe its cluster, in milliseconds.
     private static let timeLimit = 3_000
 
     /// If no given node is ready, as during a restore, this uses the first that answers. Throws an
-    /// exit code if none can be reached.
+    /// exit code if none can be reached, and `conflict` if the cluster's format is too old.
     init(_ options: ClusterOptions, keyspace: String? = nil) async throws {
         var urls: [String] = try NodeList.given(options.url)
         if let ready = try await options.firstReadyURL() {
@@ -40,6 +38,7 @@ struct ClusterClient {
                 return info.map { (probe, $0) }
             }
         guard let (client, info) = found else { throw NodeExit.unreachable }
+        if let reason = info.reasonTooOld { throw KraftError(.conflict, reason) }
         self.info = info
         sharding = try await client.sharding(of: keyspace)
         // Without a CA or a token, https:// is a proxy in front of plain nodes.
@@ -64,12 +63,6 @@ struct ClusterClient {
         }
         entry = trusted[info.localId] ?? client
         let isEntryOwn: Bool = entry.address == own
-        fallbacks = isEntryOwn ? members : answering
-        // Without cuts, only a group's leader can say which keys its backup has.
-        guard FormatVersion(UInt16(clamping: info.format ?? 0)) >= .restores else {
-            direct = members
-            return
-        }
         direct = trusted.merging(isEntryOwn ? [info.localId: entry] : [:]) { $1 }
     }
 
@@ -105,11 +98,6 @@ struct ClusterClient {
         sharding.keyspace == GroupName.defaultKeyspace.string ? nil : sharding.keyspace
     }
 
-    /// Whether all nodes can take and restore a cut: a backup of all groups at the same moment.
-    var knowsCuts: Bool { format >= .restores }
-
-    var format: FormatVersion { FormatVersion(UInt16(clamping: info.format ?? 0)) }
-
     func group(_ name: String) async throws -> GroupInfo {
         try await entry.send(.get, GroupCommand.path(name)).json(GroupInfo.self)
     }
@@ -128,13 +116,6 @@ struct ClusterClient {
             all += (try? others?.json([GroupInfo].self)) ?? []
         }
         return all
-    }
-
-    /// The keys that a group owns now. Nil if its leader has just changed.
-    func keys(of name: String) async throws -> GroupInfo? {
-        var (_, client) = try await leader(of: name)
-        client.isQuiet = true
-        return try? await client.send(.get, GroupCommand.path(name)).json(GroupInfo.self)
     }
 
     /// How long a group may have no known leader.

@@ -52,7 +52,7 @@ struct CompanionRestore {
 extension BackupCluster {
     /// Gives the services access to a cluster over HTTP.
     init(_ cluster: ClusterClient, _ options: ClusterOptions) {
-        self.init(format: cluster.format, timeout: .milliseconds(options.timeout)) {
+        self.init(timeout: .milliseconds(options.timeout)) {
             method, path, body in
             let answer: NodeClient.Answer = try await cluster.entry.send(
                 HTTPMethod(rawValue: method) ?? .post, path, body: body.map { Array($0.text.utf8) })

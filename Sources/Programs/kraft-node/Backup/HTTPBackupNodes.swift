@@ -6,11 +6,8 @@ import KraftMultiRaft
 /// the library's backup protocol to the route `/v1/cluster/backup` of a given node.
 ///
 /// If the node can't be reached directly, the request goes to the address that the user gave, and
-/// whichever node gets it there forwards it. A node of an earlier release executes it instead. That
-/// does no harm, because only a group's leader can freeze or change it, and the answer is dropped.
+/// whichever node gets it there forwards it.
 struct HTTPBackupNodes: BackupNodes {
-    /// How often a request may reach a wrong node that doesn't forward it.
-    private static let attemptLimit: Int = 32
     /// Forwarded data shares the connections between the nodes with Raft, and their queues are
     /// bounded. So only a few chunks are in flight, however many groups and keyspaces there are.
     private static let forwardedChunks = ConcurrencyLimit(4)
@@ -44,41 +41,26 @@ struct HTTPBackupNodes: BackupNodes {
     private func deliver(
         _ body: [UInt8], to node: NodeID, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> KeyspaceAnswer {
-        var client: NodeClient = cluster.direct[node.rawValue] ?? cluster.entry
-        for attempt in 0..<HTTPBackupNodes.attemptLimit
-        where attempt == 0 || deadline.timeLeft > .zero {
-            let timeout: Duration = deadline.timeLeft
-            let query: String = "timeout_ms=\(max(1, timeout.wholeMilliseconds))\(parameter)"
-            var request = HTTPClientRequest(
-                .post, "\(client.url)/v1/cluster/backup?\(query)",
-                fields: [("Kraft-For-Node", "\(node)")], body: .bytes(body),
-                credentials: client.credentials)
-            // A load balancer may send the next connection to another node.
-            if attempt > 0 { request.fields.append(("Connection", "close")) }
-            let response: HTTPClientAnswer
-            do {
-                response = try await HTTPClient.shared.send(
-                    request, timeout: timeout + .milliseconds(500))
-            } catch {
-                throw KraftError(.unavailable, "\(client.url) can't be reached: \(error)")
-            }
-            if let answer = try answer(of: node, in: response, from: client.url) { return answer }
-            client = cluster.fallbacks[node.rawValue] ?? cluster.entry
+        let client: NodeClient = cluster.direct[node.rawValue] ?? cluster.entry
+        let timeout: Duration = deadline.timeLeft
+        let query: String = "timeout_ms=\(max(1, timeout.wholeMilliseconds))\(parameter)"
+        let request = HTTPClientRequest(
+            .post, "\(client.url)/v1/cluster/backup?\(query)",
+            fields: [("Kraft-For-Node", "\(node)")], body: .bytes(body),
+            credentials: client.credentials)
+        let response: HTTPClientAnswer
+        do {
+            response = try await HTTPClient.shared.send(
+                request, timeout: timeout + .milliseconds(500))
+        } catch {
+            throw KraftError(.unavailable, "\(client.url) can't be reached: \(error)")
         }
-        throw KraftError(
-            .unavailable,
-            "\(client.url) doesn't forward to node \(node). Upgrade the nodes, or run this command "
-                + "where it reaches each node's HTTP port")
+        return try answer(in: response, from: client.url)
     }
 
-    /// Nil if another node has executed the request.
-    private func answer(
-        of node: NodeID, in response: HTTPClientAnswer, from url: String
-    ) throws(KraftError) -> KeyspaceAnswer? {
-        let sender: String? =
-            response.headers.first(name: "Kraft-Forwarded")
-            ?? response.headers.first(name: "Kraft-Node")
-        if [200, 404].contains(response.status), let sender, sender != "\(node)" { return nil }
+    private func answer(in response: HTTPClientAnswer, from url: String) throws(KraftError)
+        -> KeyspaceAnswer
+    {
         if response.status == 200,
             let answer = ByteReader.value(KeyspaceAnswer.self, of: response.body, as: .reply)
         {

@@ -53,15 +53,8 @@ struct KeyspaceSearch {
     private func hasGroups(on node: UInt32) async -> Bool? {
         let answer: KeyspaceAnswer? = await ask(
             node, .list, timeout: .milliseconds(KeyspaceSearch.timeLimitMilliseconds))
-        if case .done(let bytes)? = answer {
-            return (try? [String](encoded: bytes)).map { !$0.isEmpty }
-        }
-        // Nodes of early releases refuse that request.
-        guard var client = cluster.direct[node] ?? (answer == nil ? nil : cluster.fallbacks[node])
-        else { return nil }
-        (client.isQuiet, client.timeoutMilliseconds) = (true, KeyspaceSearch.timeLimitMilliseconds)
-        return try? await client.send(.get, "/v1/groups").json([GroupInfo].self)
-            .contains { $0.keyspace == keyspace }
+        guard case .done(let bytes)? = answer else { return nil }
+        return (try? [String](encoded: bytes)).map { !$0.isEmpty }
     }
 
     private func ask(_ node: UInt32, _ request: BackupRequest, timeout: Duration) async

@@ -50,12 +50,6 @@ struct ReassignCommand: AsyncParsableCommand {
         -> [JSON]
     {
         let cluster = try await ClusterClient(options, keyspace: keyspace)
-        guard cluster.format >= .withGroupRules else {
-            throw KraftError(
-                .conflict,
-                "this needs format \(FormatVersion.withGroupRules): start all nodes of the cluster "
-                    + "with this version")
-        }
         let (nodes, timeout) = (HTTPBackupNodes(cluster), Duration.milliseconds(options.timeout))
         let reached = await nodes.all().map(\.rawValue)
         for member in cluster.info.members

@@ -116,12 +116,6 @@ struct RestoreCommand: AsyncParsableCommand {
         guard cluster.otherKeyspace == nil else {
             throw KraftError(.conflict, "the cluster has no key-value store")
         }
-        guard cluster.knowsCuts else {
-            throw KraftError(
-                .conflict,
-                "a restore needs format \(FormatVersion.restores): start all nodes of the "
-                    + "cluster with this version")
-        }
         let known = Set(cluster.info.members.map(\.id))
         if let unknown = memberList?.first(where: { !known.contains($0) }) {
             throw KraftError(.conflict, "members: node \(unknown) is not in the cluster")
@@ -176,9 +170,8 @@ struct RestoreCommand: AsyncParsableCommand {
         let groups = try await restore.check(mayCancel: !dryRun)
         let members = try await members(of: groups, cluster)
         var memory = RestoreMemory()
-        try await restore.rehearse(for: groups, in: cluster.format) {
-            (group, load) throws(KraftError) in
-            let keyCount: Int = try BackupKeys.check(load, for: cluster.format)
+        try await restore.rehearse(for: groups) { (group, load) throws(KraftError) in
+            let keyCount: Int = load.machine?.keyCount ?? 0
             let name = group.mark.name.string
             memory.add(load.memoryBytes, on: (members[name]?.holders ?? []).map { NodeID($0) })
             if dryRun {

@@ -27,12 +27,8 @@ struct GroupCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            let client = try options.client
-            // A node before format 4 can list only its own groups, so check its format first.
-            let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
-            let isEarly = info.members.first { $0.id == info.localId }?.format ?? 0 < 4
-            let answer = try await client.send(
-                .get, "/v1/groups", query: isEarly ? [] : [("scope", "cluster")])
+            let answer = try await options.client.send(
+                .get, "/v1/groups", query: [("scope", "cluster")])
             var table = TextTable(
                 "group", "role", "leader", "term", "commit", "applied", "digest", "epoch", "nodes",
                 "owns")

@@ -82,16 +82,14 @@ struct LockCommandLine: AsyncParsableCommand {
         var round: UInt64 = 0
         // Nil until the first request has ended. A wrong address is reported without a wait.
         var isAddressRight: Bool?
-        // A node that waited on behalf of this process would grant the whole ttl even if it is silent.
-        var staysQueued: Bool = true
         while true {
             var sent: ContinuousClock.Instant = .now
             let isLast: Bool = rest == 0 || isAddressRight == false
             client.extraMilliseconds = Int(min(rest, round))
             (client.hasDetailedExits, client.expectedExits) =
                 isLast ? (options.hasDetailedExits, []) : (true, retried)
-            let asksToStay: Bool = staysQueued && round > 0 && !isLast
-            if asksToStay { client.expectedExits.append(NodeExit.usage) }
+            // A node that waited on behalf of this process would grant the whole ttl even if it is silent.
+            let asksToStay: Bool = round > 0 && !isLast
             do {
                 let answer: NodeClient.Answer = try await client.send(
                     .post, HTTPLocks.path(name, "acquire")
@@ -119,14 +117,7 @@ struct LockCommandLine: AsyncParsableCommand {
                     if isAddressRight == nil { isAddressRight = await client.reachesAnyNode() }
                     try await Task.sleep(for: .milliseconds(100))
                 }
-                if isAddressRight == true {
-                    round =
-                        staysQueued
-                        ? LockCommandLine.pollMilliseconds : LockService.waitLimitMilliseconds
-                }
-            } catch let exit as ExitCode where exit == NodeExit.usage && asksToStay {
-                // A node of an earlier release refuses the field.
-                (staysQueued, round) = (false, LockService.waitLimitMilliseconds)
+                if isAddressRight == true { round = LockCommandLine.pollMilliseconds }
             }
         }
     }

@@ -87,6 +87,11 @@ struct NodeClient {
                 if error?.code == "unavailable", !isQuiet, await isUnfounded(node) {
                     complaints.append(KraftError.unfoundedText)
                 }
+                if answer.status == 400 || error?.message == "no such path", !isQuiet,
+                    let reason = await NodeClient.reasonTooOld(of: node)
+                {
+                    complaints.append(reason)
+                }
                 if answer.status == 401, credentials.token == nil {
                     complaints.append("set KRAFT_TOKEN, or give --token")
                 }

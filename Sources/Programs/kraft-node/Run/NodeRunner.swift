@@ -153,7 +153,6 @@ struct NodeRunner {
             routing: record.routing.map { .init(router: $0.name, groupCount: $0.groupCount) },
             hasDirectory: record.placement == .automatic,
             datacenter: settings.datacenter, version: KraftNode.shortVersion,
-            // Without this, a node of an earlier release that joins would announce a directory.
             isManualByDefault: record.placement == .manual
         )
         info.protection = protection

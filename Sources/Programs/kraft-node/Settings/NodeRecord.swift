@@ -16,8 +16,7 @@ import KraftSettings
 /// - `manual`, unless placement is automatic.
 ///
 /// A node that has joined writes `joined automatic` once it has seen the directory. A plain `joined`
-/// proves no directory, because earlier releases write it with either placement. They ignore the
-/// second word, but refuse a file with an unknown line.
+/// proves no directory, because old folders have it with either placement.
 struct NodeRecord: Equatable {
     var origin: Origin
     /// How keys map to groups. Nil until a node that has joined learns it from a peer.
@@ -158,29 +157,6 @@ struct NodeRecordFile {
         else { return }
         throw .missingPart(
             "its file 'routing' is missing, which --join would get from another node")
-    }
-
-    /// If the folder's log has format 2, records what that implies: keys are placed by their whole
-    /// hash, and replicas by hand. Call this before the log is opened, because that converts it.
-    /// Throws `storage`, also for a folder of a newer version.
-    ///
-    /// - `isOwner`: whether this node owns the log, and so will open it. If not, the file is left
-    ///   alone, because the older version may still need it.
-    func migrate(if isOwner: (LogReport.Owner) -> Bool = { _ in true }) throws(KraftError) {
-        guard let owner = try LogFolder.earlyOwner(directory), isOwner(owner) else { return }
-        let lock: FolderLock?
-        do throws(LoopError) { lock = try FolderLock.take(Folder(directory)) } catch {
-            throw KraftError(.storage, error.description)
-        }
-        guard let lock else {
-            throw KraftError(.conflict, "data folder \(directory) is in use by another process")
-        }
-        defer { lock.release() }
-        // A node that has ended before it wrote the record has no groups.
-        guard var record = try read() else { return }
-        record.routing = record.routing?.withWholeKeys
-        record.placement = .manual
-        try write(record)
     }
 
     /// Writes and syncs a new file, renames it into place and syncs the folder. This process must
