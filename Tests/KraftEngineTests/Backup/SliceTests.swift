@@ -120,8 +120,10 @@ struct SliceTests {
     // MARK: Limits
 
     @Test func `a slice that is too large for a group is refused with the way out`() throws {
-        try Parcel.checkSlice(of: 2 << 30)
-        let error = #expect(throws: KraftError.self) { try Parcel.checkSlice(of: 2 << 30 + 1) }
+        try RestorePiece.checkSlice(of: 2 << 30)
+        let error = #expect(throws: KraftError.self) {
+            try RestorePiece.checkSlice(of: 2 << 30 + 1)
+        }
         #expect(error?.code == .tooLarge && error?.message.contains("borders(in:every:)") == true)
     }
 

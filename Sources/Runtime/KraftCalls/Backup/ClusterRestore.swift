@@ -60,7 +60,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                     var load = load
                     return load.measureSlices()
                 }
-                try Parcel.checkSlice(of: size, for: group.mark.name)
+                try RestorePiece.checkSlice(of: size, for: group.mark.name)
             }
         }
     }

@@ -137,7 +137,7 @@ private struct VectorRestore: ServiceRestore {
         let table = try KeyspaceTable(VectorService.keyspace(spec.number), spec.division)
         for part in table.firstGroups.compactMap({ table.firstPart(of: $0) }) {
             for var load in try contents.loads(for: [part]) {
-                try Parcel.checkSlice(of: load.measureSlices())
+                try RestorePiece.checkSlice(of: load.measureSlices())
             }
         }
     }

@@ -260,7 +260,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
                 try add(file.machine.split(off: contested), to: &seen, from: summary.file)
             }
         }
-        try Parcel.checkSlice(of: largest)
+        try RestorePiece.checkSlice(of: largest)
         return (itemCount, largest)
     }
 

@@ -47,7 +47,7 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
     ) throws(KraftError) -> RestorePiece? {
         if unsent.isEmpty {
             guard let slice = nextEncodedSlice() else { return nil }
-            try Parcel.checkSlice(of: slice.count, for: group.name)
+            try RestorePiece.checkSlice(of: slice.count, for: group.name)
             unsent = slice[...]
         }
         let bytes = Array(unsent.prefix(group.pieceSizeBytes))
@@ -90,14 +90,16 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
     }
 }
 
-extension Parcel {
+extension RestorePiece {
     /// Throws `tooLarge` unless a group takes such a slice of a backup.
-    static func checkSlice(of byteCount: Int, for group: GroupName? = nil) throws(KraftError) {
-        guard byteCount > sizeLimitBytes else { return }
+    package static func checkSlice(of byteCount: Int, for group: GroupName? = nil)
+        throws(KraftError)
+    {
+        guard byteCount > Parcel.sizeLimitBytes else { return }
         throw KraftError(
             .tooLarge,
             "the backup has \(byteCount) bytes that can't be divided, and a group takes "
-                + "\(sizeLimitBytes) at once: implement borders(in:every:), or restore into more "
+                + "\(Parcel.sizeLimitBytes) at once: implement borders(in:every:), or restore into more "
                 + "groups", group: group)
     }
 }
