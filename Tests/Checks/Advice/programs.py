@@ -145,5 +145,7 @@ def a_node_misses_a_deletion_and_returns(site):
 @situation("LocalDeletions.swift")
 def a_node_misses_a_deletion_and_is_lost(site):
     holder, refusal = miss_deletion(site)
+    # Placement leaves the program's own group alone, and `leave` would wait for it.
+    site.shell(f"kraft-node member remove {holder} --group kv-0")
     site.follow(refusal, "member leave", ID=holder)
     expect_empty_keyspace(site)
