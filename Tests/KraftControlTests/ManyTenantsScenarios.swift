@@ -109,7 +109,8 @@ private struct MigratedTallies: RecordStateMachine {
         let group = try GroupName(checking: "g")
         let all = Dictionary(uniqueKeysWithValues: (1...1_000).map { ("t\($0)", group) })
         let failed = MigrationReport.Group(
-            name: "t1.1", state: MigrationState(step: 0, hasWaitingRows: false), failure: "bad row")
+            name: "t1.1", state: MigrationState(step: 0, hasWaitingRows: false), failure: "bad row",
+            rehearsedStep: 0)
         var remote = RemoteFailures()
         var counts: [String: Int] = [:]
         for second in 0..<UInt64(125) {
@@ -120,7 +121,7 @@ private struct MigratedTallies: RecordStateMachine {
                 counts[subject, default: 0] += 1
                 var survey = MigrationSurvey(members: [1, 2])
                 survey.reports[2] = MigrationReport(
-                    steps: [], holders: [], groups: subject == "t1" ? [failed] : [])
+                    steps: [], holders: [], groups: subject == "t1" ? [failed] : [], unfinished: [])
                 remote.surveyed(subject, survey, by: 1, now: now)
             }
         }

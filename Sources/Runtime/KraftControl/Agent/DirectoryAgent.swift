@@ -95,7 +95,7 @@ package final class DirectoryAgent: Sendable {
 
     /// Handles another node's report, and returns the changes of the table that the sender lacks.
     /// Throws `notFound` if this node doesn't lead the directory.
-    package func answer(_ report: [UInt8]) throws(KraftError) -> [UInt8] {
+    func answer(_ report: [UInt8]) throws(KraftError) -> [UInt8] {
         try state.withLock { state throws(KraftError) in
             defer { shortenPause(state) }
             return try state.nodeAgent.answer(report: report, at: now)
@@ -346,13 +346,6 @@ extension KraftClusterNode {
 
     package var format: FormatVersion { get async { await inspect { $0.format } ?? .oldest } }
 
-    /// Throws unless the cluster uses a format that a feature needs.
-    package func require(_ format: FormatVersion, for feature: String) async throws(KraftError) {
-        if let rejection = await inspect({ $0.rejection(to: feature, of: format) }) ?? nil {
-            throw rejection
-        }
-    }
-
     /// Opens the directory if it is in the data folder, or creates it if this node is one of its
     /// first voters.
     fileprivate func openDirectory() async {
@@ -393,14 +386,6 @@ extension KraftClusterNode {
 extension Directory {
     @Sendable static func held(in box: MachineBox) -> Directory? {
         (box as? TypedMachineBox<Directory>)?.frozen
-    }
-}
-
-extension Engine {
-    /// Why the cluster can't use a feature of this format yet; nil if it can.
-    package func rejection(to feature: String, of format: FormatVersion) -> KraftError? {
-        do throws(KraftError) { try require(format, for: feature) } catch { return error }
-        return nil
     }
 }
 

@@ -290,7 +290,7 @@ extension KraftCluster {
 
     /// Executes an order of the directory's leader. Throws `notFound` unless its groups are on this
     /// node.
-    package func perform(_ order: Action.Order, timeout: Duration) async throws(KraftError) {
+    func perform(_ order: Action.Order, timeout: Duration) async throws(KraftError) {
         try await kraft.perform(
             order, firstPart: { kraft.keyspaces.table(of: $0)?.firstPart(of: $0) }, timeout: timeout
         )

@@ -14,9 +14,9 @@ public struct KeyspaceFamily<Machine: KeyedStateMachine & Sendable>: Sendable {
     /// Creates a keyspace unless it exists, and returns it once it serves. The other nodes open it by
     /// themselves.
     ///
-    /// - Throws: `badRequest` for an illegal id; `unavailable` if a
-    ///   deletion of this keyspace isn't over; `outcomeUnknown` if the keyspace doesn't serve in time. It may
-    ///   still be created then, so repeat the call.
+    /// - Throws: `badRequest` for an illegal id; `unavailable` if a deletion of this keyspace isn't over;
+    ///   `outcomeUnknown` if the keyspace doesn't serve in time. It may still be created then, so repeat
+    ///   the call.
     @discardableResult
     public func create(_ id: String) async throws(KraftError) -> Keyspace<Machine> {
         Keyspace(try await kraft.create(definition.name(of: id), in: definition))

@@ -66,7 +66,8 @@ extension KraftClusterNode {
         // A node that has just started may not have heard of the directory yet.
         try await Backoff().retry(until: cluster.deadline(nil)) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
-            await cluster.hasDirectory() ? .done(()) : .retry(after: .noDirectory)
+            guard host.adapters != nil else { throw .notRunning() }
+            return await cluster.hasDirectory() ? .done(()) : .retry(after: .noDirectory)
         }
         do throws(KraftError) {
             let deadline: ContinuousClock.Instant = cluster.deadline(nil)

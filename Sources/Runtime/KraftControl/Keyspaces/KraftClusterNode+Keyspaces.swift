@@ -43,8 +43,8 @@ extension KraftClusterNode {
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ routing: KeyspaceRouting, copies: Int? = nil,
         splitSizeBytes: UInt64? = nil, settings: KeyspaceSettings = .init(),
-        voters: [NodeID]? = nil,
-        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
+        voters: [NodeID]? = nil, options: GroupOptions = .init(),
+        _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {
         var settings: KeyspaceSettings = settings
         settings.copies = copies ?? settings.copies

@@ -75,6 +75,7 @@ extension KraftClusterNode {
         // The groups wait for nodes that have opened the keyspace, and a node may miss a request.
         return try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Keyspace<LockTable>> in
+            guard host.adapters != nil else { throw .notRunning() }
             let span: Duration = min(deadline.timeLeft, extended(.seconds(1)))
             let request = KeyspaceRequest(first, .hasBegun, timeout: span)
             _ = await livingPeers().mapAtOnce { await self.ask($0, request) }

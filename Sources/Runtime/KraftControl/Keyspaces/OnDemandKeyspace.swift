@@ -99,6 +99,7 @@ extension KraftClusterNode {
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
             if dormancy.isOver { return .done(()) }
+            guard self.host.adapters != nil else { throw .notRunning() }
             let reason: String?
             if await cluster.hasDirectory() {
                 guard !agent.table.isReady(keyspace: wanted.name) else {

@@ -96,11 +96,10 @@ public struct ClusterPlan: Sendable {
                 guard status.state == .running else { return .done(status) }
                 last = status
             } catch {
-                // The nodes that know the plan may be unreachable for a while.
-                let mayPass = error.isSafeToRetry
                 // The plan has begun, so a call that waits for it can't claim to have had no effect.
                 let failure: KraftError = error.afterPartialEffect
-                guard mayPass, cluster.kraft.adapters != nil else { throw failure }
+                // The nodes that know the plan may be unreachable for a while.
+                guard error.isSafeToRetry, cluster.kraft.adapters != nil else { throw failure }
                 if !emptiesOwnNode, await cluster.kraft.status(withGroups: false).hasLeft {
                     throw failure
                 }

@@ -271,8 +271,8 @@ package struct NodeAgent: Sendable {
         guard let directory, !directory.table.awaitsRebuilding(incarnation: own.incarnation) else {
             // A leader whose followers have deleted their replicas for a rebuilt directory doesn't resign.
             let living: [NodeID] = seen.peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node)
-            let asks: Bool = directory == nil
-            return localEffects(seen, isCurrent: false) + (asks ? [.findRebuiltTable(living)] : [])
+            return localEffects(seen, isCurrent: false)
+                + (directory == nil ? [.findRebuiltTable(living)] : [])
         }
         if office?.term != own.term
             || table.generation != directory.table.generation
