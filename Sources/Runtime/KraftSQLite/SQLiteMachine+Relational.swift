@@ -33,16 +33,6 @@ extension SQLiteMachine: RelationalStateMachine {
         }
     }
 
-    package func collatedKey() -> String? {
-        try? withStore { store in
-            for table in store.modelTables {
-                guard let (key, collation) = try store.keyCollation(of: table) else { continue }
-                return "\(table.plainName).\(key) COLLATE \(collation)"
-            }
-            return nil
-        }
-    }
-
     // MARK: Migrations
 
     /// Takes the model's migrations, for tests without a cluster. A machine begins with none of them.

@@ -39,9 +39,6 @@ package protocol RelationalStateMachine: AnyObject, KeyedStateMachine, CustomFin
     /// A node sets this for a machine that it never opens, such as one that reads a backup.
     var scratchFolder: String? { get set }
 
-    /// Describes a key column that has a collation at the machine's step; nil if there is none.
-    func collatedKey() -> String?
-
     // MARK: Jobs
 
     /// Sets the keys that the next job may write, because a statement could touch any row. Nil if the group

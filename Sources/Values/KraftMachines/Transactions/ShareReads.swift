@@ -29,7 +29,7 @@ struct ShareReads {
 }
 
 extension TransactionReply {
-    /// What the vote of a share with reads says about its commands; nil if they may be tried again.
+    /// What the reply to a share with reads says about its commands; nil if they may be tried again.
     func outcomeOfCommands(count: Int) -> (replies: [[UInt8]], refusal: [UInt8])? {
         switch self {
         case .done(let replies): (replies, [])
