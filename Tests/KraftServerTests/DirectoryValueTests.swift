@@ -168,13 +168,8 @@ struct DepartureTests {
             )
         }
         let merged = GroupName("merged")!
-        var scheduler = DirectoryScheduler(now: .zero)
-        scheduler.take(
-            NodeReport(1, groups: names + [merged]),
-            (names + [merged]).map { GroupReport(group($0)) }, at: .zero)
-        _ = scheduler.next(directory, at: .zero)
         let routing = Keyspaces()
-        routing.learn(scheduler.leaders)
+        routing.learn(LeaderHints((names + [merged]).map { .init(group: $0, leader: 1) }))
         #expect(routing.leader(of: merged) == 1)
         let before = directory.table
         apply(

@@ -66,7 +66,8 @@ extension ProcessTests {
                 }
                 #expect(try await put("If-None-Match").status == 200)
                 #expect(try await put("If-None-Match").status == 412)
-                #expect(try await put("If-Match").status == 200)
+                let replaced = try await put("If-Match")
+                #expect(replaced.status == 200, "\(replaced.text)")
             }
         }
     }

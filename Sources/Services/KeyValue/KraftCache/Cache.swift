@@ -268,7 +268,7 @@ extension KraftClusterNode {
     /// - Parameter whenFull: What the cache does at `KraftConfiguration.maxMemoryBytes`. All nodes
     ///   must say the same.
     /// - Parameter settings: The settings of the cache's keyspace, which apply when it is created.
-    /// - Throws: The errors of `keyspace(_:_:voters:options:_:)`. Also `conflict` if the cache is
+    /// - Throws: The errors of `keyspace(_:_:copies:splitSizeBytes:settings:voters:options:_:)`. Also `conflict` if the cache is
     ///   open on this node with another `whenFull`.
     public func cache(
         _ name: String, _ routing: KeyspaceRouting = .hash(groups: 8), copies: Int? = nil,
