@@ -1,7 +1,8 @@
 import Foundation
 import Testing
 
-/// Replays the scripts in `Dialogues`. `make dialogues` writes their traces anew; then look at what
+/// Replays the scripts in `Dialogues`. With `KRAFT_REWRITE_DIALOGUES=1`, it writes their traces anew; then
+/// look at what
 /// has changed.
 @Suite("Dialogues")
 struct DialogueTests {
@@ -35,7 +36,7 @@ struct DialogueTests {
                 \(name):\(number + 1)
                 expected: \(want)
                 but:      \(have)
-                If that is right: make dialogues
+                If that is right: KRAFT_REWRITE_DIALOGUES=1 make test ONLY=DialogueTests
                 """)
             return
         }
