@@ -53,9 +53,6 @@ extension NodeDriver {
 
     /// Proposes one step of a restore to a group.
     func order(_ order: RestoreOrder, _ slot: GroupSlot, deadline: Instant, call: RestoreCall) {
-        do throws(KraftError) { try engine.require(.restores, for: "a restore") } catch {
-            return call.fail(error)
-        }
         guard readyBox(of: slot)?.traits.splittable != nil else {
             return call.fail(
                 KraftError(
