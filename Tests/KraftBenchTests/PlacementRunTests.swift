@@ -21,8 +21,6 @@ struct PlacementRunTests {
         let many = try PlacementRun(nodes: 30, groups: 900, datacenters: 1).measure().table
         #expect(many.reportBytes > 2 * few.reportBytes)
         #expect(many.splitBytes < few.splitBytes + 10)
-        // Who leads is said in every answer.
-        #expect(many.answerBytes > 5 * 1_000 && many.answerBytes < many.wholeBytes)
         #expect(many.splitBytes < many.wholeBytes)
     }
 }

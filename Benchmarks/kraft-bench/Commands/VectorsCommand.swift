@@ -4,7 +4,7 @@ import KraftBodies
 import KraftMultiRaft
 import KraftVectorMachine
 
-/// Kraft's part of `make bench-vectors`.
+/// Kraft's part of `make bench-peers ONLY=vectors`.
 struct VectorsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "vectors", abstract: "Searches one shard in this process, on one thread.",

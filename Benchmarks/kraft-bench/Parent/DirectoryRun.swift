@@ -152,7 +152,7 @@ final class DirectoryRun {
     private func runRound(on index: Int) {
         let id: NodeID = peers[index].node
         var seen = NodeAgent.Observation(
-            node: id, address: "node", datacenter: nil, format: .newest, hasRoom: true,
+            node: id, address: "node", datacenter: nil, hasRoom: true,
             peers: peers.filter { $0.node != id }, groups: [])
         seen.serves = [.defaultKeyspace]
         seen.scope = nodes[index].agent.nextScope(at: now)

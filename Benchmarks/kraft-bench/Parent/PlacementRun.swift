@@ -134,8 +134,6 @@ struct PlacementRun {
         return PlacementReport.Table(
             wholeBytes: size(of: directory.table.changes(since: Epoch(0))),
             splitBytes: size(of: changes), reportBytes: size(of: report(on: directory.table)),
-            answerBytes: size(of: directory.table.changes(since: directory.table.version))
-                + size(of: leaders(in: directory)),
             publishMicroseconds: Double(applied - start) / 1_000,
             changesMicroseconds: Double(found - applied) / 1_000)
     }
@@ -158,17 +156,6 @@ struct PlacementRun {
         report.sizeBytes = 30 << 20
         report.load.now = 100
         return report
-    }
-
-    /// What each answer says about the groups' leaders.
-    private func leaders(in directory: Directory) -> LeaderHints {
-        var scheduler = DirectoryScheduler(now: .zero)
-        let node = NodeID(1)
-        scheduler.take(
-            NodeReport(node, groups: []),
-            directory.table.groups.map { report(on: $0, ledBy: node) }, at: .zero)
-        _ = scheduler.next(directory, at: .zero)
-        return scheduler.leaders
     }
 
     private func take(_ command: DirectoryCommand, _ directory: inout Directory) throws {

@@ -38,8 +38,6 @@ struct PlacementReport: Codable, Sendable {
         var splitBytes: Int
         /// A report with all of a node's groups.
         var reportBytes: Int
-        /// What it gets in return if nothing has changed.
-        var answerBytes: Int
         var publishMicroseconds: Double
         var changesMicroseconds: Double
     }
@@ -68,7 +66,6 @@ extension PlacementReport {
             ("the directory's table", Report.bytes(Double(table.wholeBytes))),
             ("changes after a split, to each node", Report.bytes(Double(table.splitBytes))),
             ("a node's whole report", Report.bytes(Double(table.reportBytes))),
-            ("its answer if nothing changed", Report.bytes(Double(table.answerBytes))),
             ("to publish a split", Report.time(table.publishMicroseconds)),
             ("to find the changes", Report.time(table.changesMicroseconds)),
         ]

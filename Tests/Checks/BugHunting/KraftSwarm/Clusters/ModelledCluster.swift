@@ -140,7 +140,7 @@ final class ModelledCluster {
 
     private func observe(_ node: Node, _ peers: [PeerStatus]) -> NodeAgent.Observation {
         var seen = NodeAgent.Observation(
-            node: node.id, address: "node", datacenter: node.datacenter, format: .newest,
+            node: node.id, address: "node", datacenter: node.datacenter,
             hasRoom: true,
             peers: peers.filter { $0.node != node.id },
             groups: [])
