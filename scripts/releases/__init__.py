@@ -1,1 +1,1 @@
-"""The parts of scripts/release-symbols and scripts/release-data."""
+"""The parts of scripts/release-data."""

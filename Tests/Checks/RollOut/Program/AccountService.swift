@@ -67,11 +67,11 @@ final class AccountService: KraftService {
     }
 
     @Sendable private func open(_ name: String) async throws -> Bool {
-        let division = KeyDivision.range(borders: name.hasPrefix("tenant") ? [] : ["m"])
+        let routing = KeyspaceRouting.range(borders: name.hasPrefix("tenant") ? [] : ["m"])
         let book: Book =
             name.hasSuffix("sql")
-            ? .rows(try await kraft.keyspace(name, division) { SQLiteMachine(Ledger()) })
-            : .records(try await kraft.keyspace(name, division) { Wallets() })
+            ? .rows(try await kraft.keyspace(name, routing) { SQLiteMachine(Ledger()) })
+            : .records(try await kraft.keyspace(name, routing) { Wallets() })
         books.withLock { $0[name] = book }
         return true
     }
