@@ -59,9 +59,13 @@ extension Format4 {
     static func start(in folder: String, count: UInt32) async throws -> [Server] {
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         try adminToken.write(toFile: folder + "/admin-token", atomically: true, encoding: .utf8)
-        return try await startNodes(count, in: folder, ports: 7200) { Format3.configure(&$0) }.each
-        {
-            try await Server($0, AccessTokens(adminTokenFile: folder + "/admin-token"))
+        let tokens = try (1...count).map { _ in
+            try AccessTokens(adminTokenFile: folder + "/admin-token")
         }
+        let nodes = try await startNodes(count, in: folder, ports: 7200) {
+            Format3.configure(&$0)
+            $0.gate = tokens[Int($0.node.rawValue) - 1].gate()
+        }
+        return try await Array(zip(nodes, tokens)).each { try await Server($0, $1) }
     }
 }
