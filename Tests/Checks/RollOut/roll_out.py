@@ -257,6 +257,10 @@ class RollOut:
         expect(self.loads.carried_holds, "some holds expire in a later phase")
         if (later := self.format(1)) > earlier:
             self.expect_refusal()
+        else:
+            with self.phase("all nodes are back"):
+                for node in NODES:
+                    self.replace(node, self.old)
         counts = Counter(name.split("-")[0] for name in self.loads.acknowledged)
         return (
             f"format {earlier} to {later}, and twice back from half-way: {counts['transfer']} "

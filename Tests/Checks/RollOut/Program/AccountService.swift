@@ -102,7 +102,6 @@ final class AccountService: KraftService {
         return true
     }
 
-    /// This uses no closure, because one with long answers can crash 0.7.0.
     @Sendable private func statement(of account: Account) async throws -> Statement {
         switch try book(of: account) {
         case .records(let keyspace): try await keyspace.read(.statement(account.name))
