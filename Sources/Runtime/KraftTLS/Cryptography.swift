@@ -1,9 +1,9 @@
 import CKraftOpenSSL
 
 /// Hashes, HMAC and secure random numbers from OpenSSL, for access tokens and signed requests.
-public enum Cryptography {
+package enum Cryptography {
     /// Returns cryptographically secure random bytes. Traps if the system has none.
-    public static func random(byteCount: Int) -> [UInt8] {
+    package static func random(byteCount: Int) -> [UInt8] {
         startOpenSSL()
         var bytes = [UInt8](repeating: 0, count: byteCount)
         guard RAND_bytes(&bytes, Int32(byteCount)) == 1 else {
@@ -23,7 +23,7 @@ public enum Cryptography {
     }
 
     /// SHA-256.
-    public static func sha256(_ bytes: [UInt8]) -> [UInt8] {
+    package static func sha256(_ bytes: [UInt8]) -> [UInt8] {
         var hash = [UInt8](repeating: 0, count: 32)
         guard EVP_Digest(bytes, bytes.count, &hash, nil, sha256Digest, nil) == 1 else {
             preconditionFailure("no hash: \(lastOpenSSLError())")
@@ -32,7 +32,7 @@ public enum Cryptography {
     }
 
     /// MD5, for protocols that have it as a checksum. Empty where the system forbids it.
-    public static func md5(_ bytes: [UInt8]) -> [UInt8] {
+    package static func md5(_ bytes: [UInt8]) -> [UInt8] {
         var sum = [UInt8](repeating: 0, count: 16)
         guard let md5Digest, EVP_Digest(bytes, bytes.count, &sum, nil, md5Digest, nil) == 1 else {
             return []
@@ -50,7 +50,7 @@ public enum Cryptography {
     }
 
     /// HMAC with SHA-256.
-    public static func hmac(of bytes: [UInt8], key: [UInt8]) -> [UInt8] {
+    package static func hmac(of bytes: [UInt8], key: [UInt8]) -> [UInt8] {
         var code = [UInt8](repeating: 0, count: 32)
         guard HMAC(sha256Digest, key, Int32(key.count), bytes, bytes.count, &code, nil) != nil
         else {
@@ -60,7 +60,7 @@ public enum Cryptography {
     }
 
     /// Compares two hashes in constant time, so that the timing doesn't reveal where they differ.
-    public static func areEqual(_ a: [UInt8], _ b: [UInt8]) -> Bool {
+    package static func areEqual(_ a: [UInt8], _ b: [UInt8]) -> Bool {
         a.count == b.count && CRYPTO_memcmp(a, b, a.count) == 0
     }
 }

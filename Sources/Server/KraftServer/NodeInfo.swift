@@ -6,29 +6,29 @@ import KraftMultiRaft
 ///
 /// The text form is a list such as `http=127.0.0.1:8001;router=hash;groups=8`. Every part is
 /// optional, and unknown names are ignored.
-public struct NodeInfo: Hashable, Sendable {
+package struct NodeInfo: Hashable, Sendable {
     /// The address of the node's HTTP port, as `host:port`.
-    public var http: String?
+    package var http: String?
     /// The routing that the cluster was bootstrapped with.
-    public var routing: Routing?
+    package var routing: Routing?
     /// Whether the cluster has a directory: the group that records nodes and groups, and places
     /// replicas.
-    public var hasDirectory = false
+    package var hasDirectory = false
     /// Up to 64 of `A-Z a-z 0-9 . _ -`; nil if the node wasn't given one.
-    public var datacenter: String?
+    package var datacenter: String?
     /// The program's version, in the characters of a datacenter's name; nil if it doesn't say.
-    public var version: String?
+    package var version: String?
     /// Whether the node places replicas by hand unless it is told otherwise.
-    public var isManualByDefault = false
+    package var isManualByDefault = false
     /// Whether the node uses tokens and TLS; nil if it doesn't say.
     package var protection: Protection?
 
     /// The name of a router, and the number of its groups.
-    public struct Routing: Hashable, Sendable {
-        public var router: String
-        public var groupCount: Int
+    package struct Routing: Hashable, Sendable {
+        package var router: String
+        package var groupCount: Int
 
-        public init(router: String, groupCount: Int) {
+        package init(router: String, groupCount: Int) {
             (self.router, self.groupCount) = (router, groupCount)
         }
     }
@@ -36,7 +36,7 @@ public struct NodeInfo: Hashable, Sendable {
     /// The most that a handshake can carry.
     static let sizeLimitBytes = 256
 
-    public init(
+    package init(
         http: String? = nil, routing: Routing? = nil, hasDirectory: Bool = false,
         datacenter: String? = nil, version: String? = nil, isManualByDefault: Bool = false
     ) {
@@ -46,7 +46,7 @@ public struct NodeInfo: Hashable, Sendable {
     }
 
     /// Reads the parts that this version knows. There may be none.
-    public init(_ text: String) {
+    package init(_ text: String) {
         var fields: [Substring: Substring] = [:]
         for part in text.split(separator: ";") {
             guard let equals = part.firstIndex(of: "=") else { continue }
@@ -85,7 +85,7 @@ public struct NodeInfo: Hashable, Sendable {
 
     /// The text form, of at most 256 bytes. The version and then the address are left out if they
     /// don't fit.
-    public var text: String {
+    package var text: String {
         var parts = routing.map { ["router=\($0.router)", "groups=\($0.groupCount)"] } ?? []
         if hasDirectory { parts.append("directory=1") }
         if let datacenter { parts.append("datacenter=\(datacenter)") }

@@ -2,12 +2,12 @@
 /// that feed a decoder with almost valid input.
 ///
 /// Start from valid encodings. A decoder's first check would refuse entirely random bytes.
-public struct ByteMutator: Sendable {
-    public let seed: UInt64
+package struct ByteMutator: Sendable {
+    package let seed: UInt64
     /// The random numbers, for anything else that a test wants to draw.
-    public var random: SeededRandom
+    package var random: SeededRandom
 
-    public init(seed: UInt64) {
+    package init(seed: UInt64) {
         self.seed = seed
         random = SeededRandom(seed: seed)
     }
@@ -25,7 +25,7 @@ public struct ByteMutator: Sendable {
     /// or joins the start of these bytes to the end of another sample.
     ///
     /// `others` are samples to splice with.
-    public mutating func mutate(_ bytes: inout [UInt8], others: [[UInt8]] = []) {
+    package mutating func mutate(_ bytes: inout [UInt8], others: [[UInt8]] = []) {
         for _ in 0..<random.number(in: 1...6) { change(&bytes, others) }
     }
 

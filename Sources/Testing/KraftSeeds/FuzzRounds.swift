@@ -4,13 +4,13 @@
 /// - `KRAFT_FUZZ_FACTOR`: multiplies the number of rounds.
 /// - `KRAFT_FUZZ_FROM`: the first seed, to run new seeds.
 /// - `KRAFT_FUZZ_ROUNDS`: the number of rounds; 1 replays a single round that failed.
-public struct FuzzRounds: Sendable {
-    public let seeds: Range<UInt64>
+package struct FuzzRounds: Sendable {
+    package let seeds: Range<UInt64>
 
     /// - Parameter count: How many rounds a normal test run takes.
     /// - Parameter environment: The environment of the process.
     // ordered: looked up only
-    public init(_ count: Int, environment: [String: String]) {
+    package init(_ count: Int, environment: [String: String]) {
         func number(_ name: String) -> UInt64? { environment[name].flatMap { UInt64($0) } }
         let first = number("KRAFT_FUZZ_FROM") ?? 1
         let wanted =
@@ -21,7 +21,7 @@ public struct FuzzRounds: Sendable {
     }
 
     /// Runs a round for each seed, each with its own random numbers.
-    public func run<E: Error>(_ round: (inout ByteMutator) throws(E) -> Void) throws(E) {
+    package func run<E: Error>(_ round: (inout ByteMutator) throws(E) -> Void) throws(E) {
         for seed in seeds {
             var mutator = ByteMutator(seed: seed)
             try round(&mutator)
@@ -29,7 +29,7 @@ public struct FuzzRounds: Sendable {
     }
 
     /// The environment variables that run only the round of this seed.
-    public static func reproduction(_ seed: UInt64) -> String {
+    package static func reproduction(_ seed: UInt64) -> String {
         "KRAFT_FUZZ_FROM=\(seed) KRAFT_FUZZ_ROUNDS=1"
     }
 }

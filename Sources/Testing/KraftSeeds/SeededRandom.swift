@@ -2,10 +2,10 @@
 ///
 /// All algorithms are here instead of the standard library's, so that a seed gives the same run
 /// with every toolchain.
-public struct SeededRandom: Sendable {
+package struct SeededRandom: Sendable {
     private var s0, s1, s2, s3: UInt64
 
-    public init(seed: UInt64) {
+    package init(seed: UInt64) {
         var state = seed
         s0 = SeededRandom.splitmix(&state)
         s1 = SeededRandom.splitmix(&state)
@@ -15,7 +15,7 @@ public struct SeededRandom: Sendable {
 
     /// A separate stream for one purpose, so that drawing one more number there doesn't shift the
     /// others.
-    public init(seed: UInt64, stream: UInt64) {
+    package init(seed: UInt64, stream: UInt64) {
         var state = seed ^ (stream &* 0xD1B5_4A32_D192_ED03)
         self.init(seed: SeededRandom.splitmix(&state))
     }
@@ -28,7 +28,7 @@ public struct SeededRandom: Sendable {
         return z ^ (z >> 31)
     }
 
-    public mutating func next() -> UInt64 {
+    package mutating func next() -> UInt64 {
         let result = SeededRandom.rotate(s1 &* 5, by: 7) &* 9
         let t = s1 << 17
         s2 ^= s0
@@ -45,36 +45,36 @@ public struct SeededRandom: Sendable {
     }
 
     /// A number from 0 to `bound - 1`; 0 if `bound` is less than 1.
-    public mutating func below(_ bound: Int) -> Int {
+    package mutating func below(_ bound: Int) -> Int {
         bound <= 1 ? 0 : Int(next().multipliedFullWidth(by: UInt64(bound)).high)
     }
 
-    public mutating func number(in range: ClosedRange<Int>) -> Int {
+    package mutating func number(in range: ClosedRange<Int>) -> Int {
         range.lowerBound + below(range.upperBound - range.lowerBound + 1)
     }
 
-    public mutating func number(in range: ClosedRange<UInt64>) -> UInt64 {
+    package mutating func number(in range: ClosedRange<UInt64>) -> UInt64 {
         let count = range.upperBound - range.lowerBound
         guard count < .max else { return next() }
         return range.lowerBound + next().multipliedFullWidth(by: count + 1).high
     }
 
     /// True in `permille` of 1,000 cases.
-    public mutating func chance(_ permille: Int) -> Bool {
+    package mutating func chance(_ permille: Int) -> Bool {
         permille > 0 && below(1_000) < permille
     }
 
     /// One of these elements; nil if there are none.
-    public mutating func element<T>(_ elements: [T]) -> T? {
+    package mutating func element<T>(_ elements: [T]) -> T? {
         elements.isEmpty ? nil : elements[below(elements.count)]
     }
 
     /// One of these elements. There must be at least one.
-    public mutating func pick<T>(_ elements: [T]) -> T { elements[below(elements.count)] }
-    public mutating func pick<T>(_ elements: T...) -> T { pick(elements) }
+    package mutating func pick<T>(_ elements: [T]) -> T { elements[below(elements.count)] }
+    package mutating func pick<T>(_ elements: T...) -> T { pick(elements) }
 
     /// A Fisher–Yates shuffle.
-    public mutating func shuffle<T>(_ elements: inout [T]) {
+    package mutating func shuffle<T>(_ elements: inout [T]) {
         guard elements.count > 1 else { return }
         for last in stride(from: elements.count - 1, to: 0, by: -1) {
             elements.swapAt(last, below(last + 1))

@@ -10,7 +10,7 @@
 ///     // Add the states that can follow this one, with `after: place`.
 /// }
 /// ```
-public struct StateSearch<State: Hashable> {
+@usableFromInline package struct StateSearch<State: Hashable> {
     @usableFromInline struct Step {
         @usableFromInline let state: State
         /// The index of the preceding step; nil for an initial state.
@@ -27,17 +27,17 @@ public struct StateSearch<State: Hashable> {
     @usableFromInline var steps: [Step] = []
     @usableFromInline var visitedCount = 0
 
-    @inlinable public init() {}
+    @inlinable package init() {}
 
     /// How many states were found.
-    @inlinable public var count: Int { steps.count }
+    @inlinable package var count: Int { steps.count }
 
     /// Adds a state, unless it was found before.
     ///
     /// - Parameter state: The state that was reached.
     /// - Parameter index: The preceding state's `place`, from `next()`; nil for an initial state.
     /// - Parameter event: Describes the transition, for `path(to:)`.
-    @inlinable public mutating func add(
+    @inlinable package mutating func add(
         _ state: State, after index: Int?, _ event: @autoclosure () -> String
     ) {
         guard seen.insert(state).inserted else { return }
@@ -45,14 +45,14 @@ public struct StateSearch<State: Hashable> {
     }
 
     /// The next state to visit and its index, nearest to the start first. Nil if there are no more.
-    @inlinable public mutating func next() -> (state: State, place: Int)? {
+    @inlinable package mutating func next() -> (state: State, place: Int)? {
         guard visitedCount < steps.count else { return nil }
         defer { visitedCount += 1 }
         return (steps[visitedCount].state, visitedCount)
     }
 
     /// The events that lead to a state, a line each.
-    public func path(to index: Int) -> String {
+    package func path(to index: Int) -> String {
         var path = ""
         var step = steps[index]
         while let cause = step.cause {

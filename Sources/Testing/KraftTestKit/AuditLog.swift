@@ -7,24 +7,24 @@ import RaftCore
 ///
 /// `SwarmRun` and `KeyspaceRun` run it in every group. It supports snapshots, splits and merges, so
 /// those are checked too.
-public struct AuditLog: StateMachine, BinaryCodable {
-    public struct Command: BinaryCodable, Hashable {
+package struct AuditLog: StateMachine, BinaryCodable {
+    package struct Command: BinaryCodable, Hashable {
         /// Never reused.
-        public var id: UInt64
+        package var id: UInt64
         /// Lets commands have any size.
-        public var padding: Int
+        package var padding: Int
         /// How long the command's effect lasts; nil means forever.
-        public var lifetimeMilliseconds: UInt64?
+        package var lifetimeMilliseconds: UInt64?
         /// For simulated upgrades: whether an old version of the program fails to decode the
         /// command.
-        public var isNew: Bool
+        package var isNew: Bool
 
         /// The two flags are encoded in the top bits of the padding's length.
         private static let expiresFlag: UInt32 = 1 << 31
         private static let newFlag: UInt32 = 1 << 30
 
         /// Creates a command that records `id`.
-        public init(
+        package init(
             id: UInt64, padding: Int = 0, lifetimeMilliseconds: UInt64? = nil, isNew: Bool = false
         ) {
             self.id = id
@@ -33,7 +33,7 @@ public struct AuditLog: StateMachine, BinaryCodable {
             self.isNew = isNew
         }
 
-        public func encode(into writer: inout ByteWriter) {
+        package func encode(into writer: inout ByteWriter) {
             writer.write(id)
             let expires = lifetimeMilliseconds == nil ? 0 : Command.expiresFlag
             writer.write(UInt32(padding) | expires | (isNew ? Command.newFlag : 0))
@@ -42,7 +42,7 @@ public struct AuditLog: StateMachine, BinaryCodable {
             writer.write(raw: repeatElement(UInt8(truncatingIfNeeded: id | 1), count: padding))
         }
 
-        public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
             id = try reader.read()
             let head = try reader.read(UInt32.self)
             padding = Int(head & ~(Command.expiresFlag | Command.newFlag))
@@ -57,14 +57,14 @@ public struct AuditLog: StateMachine, BinaryCodable {
         }
     }
 
-    public enum Query: Sendable {
+    package enum Query: Sendable {
         /// Asks for the number of commands in the log, and for their digest.
         case content
         /// Asks whether the command with this id has taken effect.
         case contains(UInt64)
     }
 
-    public enum Answer: Sendable, Hashable {
+    package enum Answer: Sendable, Hashable {
         /// The number of commands in the log, and their digest.
         case content(count: Int, digest: UInt64)
         /// Whether the log contains the command.
@@ -80,7 +80,7 @@ public struct AuditLog: StateMachine, BinaryCodable {
     }
 
     /// The ids of all applied commands, in order. Expired ones stay in the list.
-    public private(set) var ids: [UInt64] = []
+    package private(set) var ids: [UInt64] = []
     private var positions: [UInt64: Int] = [:]
     /// Ascending by time, and then in the order of the commands.
     private var expiring: [Expiring] = []
@@ -90,19 +90,19 @@ public struct AuditLog: StateMachine, BinaryCodable {
     private var newest = LogIndex.zero
     /// Whether a command's index was ever not above the previous one. Indexes serve as versions, so
     /// they must rise even when keys move to another group.
-    public private(set) var hasFallen = false
+    package private(set) var hasFallen = false
 
     /// How many commands expire in one call of `advance`.
     private static let expiryLimit = 4
 
     /// Creates an empty log.
-    public init() {}
+    package init() {}
 
     /// The number of commands that will expire but haven't yet.
-    public var expiringCount: Int { expiring.count }
+    package var expiringCount: Int { expiring.count }
 
     /// Appends the command's id, and returns how many commands the log then holds.
-    public mutating func apply(_ command: Command, at context: ApplyContext) -> UInt64 {
+    package mutating func apply(_ command: Command, at context: ApplyContext) -> UInt64 {
         if context.index <= newest { hasFallen = true }
         newest = context.index
         positions[command.id] = ids.count
@@ -119,9 +119,9 @@ public struct AuditLog: StateMachine, BinaryCodable {
         return UInt64(ids.count)
     }
 
-    public var nextDeadline: GroupTime? { expiring.first?.time }
+    package var nextDeadline: GroupTime? { expiring.first?.time }
 
-    public mutating func advance(at context: ApplyContext) {
+    package mutating func advance(at context: ApplyContext) {
         let due = expiring.prefix(AuditLog.expiryLimit).prefix { $0.time <= context.time }
         for one in due {
             expired.insert(one.id)
@@ -130,7 +130,7 @@ public struct AuditLog: StateMachine, BinaryCodable {
         expiring.removeFirst(due.count)
     }
 
-    public func answer(_ query: Query) -> Answer {
+    package func answer(_ query: Query) -> Answer {
         switch query {
         case .content: .content(count: ids.count, digest: digest())
         case .contains(let id) where expired.contains(id): .expired
@@ -138,16 +138,16 @@ public struct AuditLog: StateMachine, BinaryCodable {
         }
     }
 
-    public func digest() -> UInt64 { hash.value }
+    package func digest() -> UInt64 { hash.value }
 
     // MARK: Splits
 
     /// A command's key: its id, the highest byte first.
-    public static func key(of id: UInt64) -> [UInt8] { KeyPart.position(of: id) }
+    package static func key(of id: UInt64) -> [UInt8] { KeyPart.position(of: id) }
 
     // MARK: Snapshots
 
-    public func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(hash.value)
         writer.write(UInt32(ids.count))
         for id in ids { writer.write(id) }
@@ -162,7 +162,7 @@ public struct AuditLog: StateMachine, BinaryCodable {
         writer.write(UInt8(hasFallen ? 1 : 0))
     }
 
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         hash = TraceHash(value: try reader.read())
         for index in 0..<Int(try reader.read(UInt32.self)) {
             let id = try reader.read(UInt64.self)
@@ -180,7 +180,7 @@ public struct AuditLog: StateMachine, BinaryCodable {
 }
 
 extension AuditLog: SplittableStateMachine {
-    public mutating func split(off part: KeyPart) -> AuditLog {
+    package mutating func split(off part: KeyPart) -> AuditLog {
         var other = AuditLog()
         guard !part.isEmpty else { return other }
         other.hash.mix(hash.value)
@@ -198,7 +198,7 @@ extension AuditLog: SplittableStateMachine {
         return other
     }
 
-    public mutating func absorb(_ part: AuditLog) {
+    package mutating func absorb(_ part: AuditLog) {
         hash.mix(part.hash.value)
         for id in part.ids { keep(id) }
         for one in part.expiring {
@@ -218,7 +218,7 @@ extension AuditLog: SplittableStateMachine {
 }
 
 extension AuditLog: PostponableStateMachine {
-    public mutating func postpone(by span: Duration) {
+    package mutating func postpone(by span: Duration) {
         for index in expiring.indices {
             expiring[index].time = expiring[index].time + span
             hash.mix(expiring[index].time.milliseconds)

@@ -1,9 +1,9 @@
 /// Percent-encoding of path segments and query values (RFC 3986, section 2.1).
-public enum PercentCoding {
+package enum PercentCoding {
     /// The decoded bytes. Nil for a broken escape, and for a byte that should have been escaped
     /// (control characters, spaces, everything above 0x7E): a proxy or client may have changed it
     /// on the way, and guessing is unsafe.
-    public static func decode(_ text: some StringProtocol) -> [UInt8]? {
+    package static func decode(_ text: some StringProtocol) -> [UInt8]? {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.utf8.count)
         var rest = text.utf8[...]
@@ -23,7 +23,7 @@ public enum PercentCoding {
 
     /// Encodes bytes so that they fit into one path segment. Letters, digits and `-._~` stay as
     /// they are; all others are escaped.
-    public static func encode(_ bytes: some Sequence<UInt8>) -> String {
+    package static func encode(_ bytes: some Sequence<UInt8>) -> String {
         let digits = Array("0123456789ABCDEF".utf8)
         var text: [UInt8] = []
         for byte in bytes {

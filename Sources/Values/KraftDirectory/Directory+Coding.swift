@@ -10,7 +10,7 @@ import RaftCore
 /// A snapshot: the whole table, written as its changes since version 0, and then the plans.
 /// `arrivingTable` follows unless it is empty.
 extension Directory: BinaryCodable {
-    public func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         table.changes(since: Epoch(0)).encode(into: &writer)
         writer.write(list: Array(plans)) { writer, plan in
             writer.write(compact: plan.id.rawValue)
@@ -21,7 +21,7 @@ extension Directory: BinaryCodable {
     }
 
     /// Decodes a snapshot. Throws for a state that no sequence of commands leads to.
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let changes = try DirectoryChanges(from: &reader)
         var table = DirectoryTable()
         guard changes.from == Epoch(0), table.take(changes) else { throw ByteReader.Malformed() }
@@ -48,7 +48,7 @@ extension Goal: BinaryCodable {
         case create, createKeyspace, deleteKeyspace
     }
 
-    public func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         func begin(_ tag: Tag) { writer.write(tag.rawValue) }
         switch self {
         case .split(let group, let position, let new):
@@ -96,7 +96,7 @@ extension Goal: BinaryCodable {
         }
     }
 
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         guard let tag = Tag(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
         switch tag {
         case .split:
@@ -157,7 +157,7 @@ extension DirectoryCommand: BinaryCodable {
         case endFounding
     }
 
-    public func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         func begin(_ kind: Kind) { writer.write(kind.rawValue) }
         switch self {
         case .join(let node):
@@ -224,7 +224,7 @@ extension DirectoryCommand: BinaryCodable {
         }
     }
 
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         func groups(_ reader: inout ByteReader) throws(ByteReader.Malformed) -> [GroupDescriptor] {
             try reader.readList(upTo: DirectoryLimits.groups) {
                 reader throws(ByteReader.Malformed) in
@@ -278,7 +278,7 @@ extension DirectoryCommand: BinaryCodable {
 
 /// The first byte is 0 for `done`. Any other first byte is the code of a refusal.
 extension DirectoryReply: BinaryCodable {
-    public func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         switch self {
         case .done(let version):
             writer.write(UInt8(0))
@@ -289,7 +289,7 @@ extension DirectoryReply: BinaryCodable {
         }
     }
 
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let kind = try reader.read(UInt8.self)
         if kind == 0 {
             self = .done(at: try reader.readEpoch())

@@ -30,9 +30,9 @@ import RaftCore
 /// pages that copies share, so a copy for a read or a rollback is cheap. Leaders, members, sizes
 /// and load change too often to be replicated. The directory's leader keeps them in memory, in
 /// `Reports`.
-public struct Directory: Hashable, Sendable {
+package struct Directory: Hashable, Sendable {
     /// The part of the directory that every node keeps a copy of.
-    public internal(set) var table = DirectoryTable()
+    package internal(set) var table = DirectoryTable()
     /// Ascending by id. No id is greater than `table.version`.
     private var planTable = SortedTable<Plan>()
     /// Those of `planTable` that haven't ended.
@@ -40,21 +40,21 @@ public struct Directory: Hashable, Sendable {
     /// The pieces of a lost directory's table that have arrived so far.
     var arrivingTable: [UInt8] = []
 
-    public init() {}
+    package init() {}
 
     /// The running plans and the most recent finished plans, oldest first.
-    public var plans: some Sequence<Plan> { planTable }
+    package var plans: some Sequence<Plan> { planTable }
 
     package var runningPlans: some Sequence<Plan> { runningTable }
     /// The plan with this id; nil if it never existed or has been forgotten.
-    public func plan(_ id: PlanID) -> Plan? { planTable[id] }
+    package func plan(_ id: PlanID) -> Plan? { planTable[id] }
 
     /// Executes a command atomically. A refused command changes nothing. A command that is repeated
     /// right away either changes nothing or is refused.
     ///
     /// - Parameter command: The change to make.
     /// - Returns: The table's version after the command, or the reason for the refusal.
-    public mutating func apply(_ command: DirectoryCommand) -> DirectoryReply {
+    package mutating func apply(_ command: DirectoryCommand) -> DirectoryReply {
         apply(command, keyspaceLimit: DirectoryLimits.keyspaces)
     }
 
@@ -471,7 +471,7 @@ public struct Directory: Hashable, Sendable {
 
     /// The running plan that must be cancelled before a plan with this goal can begin. Nil if no
     /// plan is in the way, or if the goal is invalid.
-    public func plan(replacedBy goal: Goal) -> PlanID? {
+    package func plan(replacedBy goal: Goal) -> PlanID? {
         guard (try? check(goal)) != nil else { return nil }
         return runningTable.first { goal.replaces($0.goal) }?.id
     }

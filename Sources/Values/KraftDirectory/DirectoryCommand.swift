@@ -7,7 +7,7 @@ import RaftCore
 ///
 /// Commands only edit records. "Listing" a group adds it to the directory's table, and creates no
 /// replica. Work that takes several steps, such as a split, is a plan, which `begin` starts.
-public enum DirectoryCommand: Hashable, Sendable {
+package enum DirectoryCommand: Hashable, Sendable {
     /// Adds a node, or changes its addresses or datacenter. A known node keeps its mode, except
     /// that a node that has left becomes active again.
     case join(NodeRecord)
@@ -59,7 +59,7 @@ public enum DirectoryCommand: Hashable, Sendable {
 }
 
 /// The directory's answer to a command.
-public enum DirectoryReply: Hashable, Sendable {
+package enum DirectoryReply: Hashable, Sendable {
     /// The command has taken effect, or nothing was left to do. The value is the table's version.
     /// If the command began a plan, that version is also the plan's id.
     case done(at: Epoch)
@@ -67,15 +67,15 @@ public enum DirectoryReply: Hashable, Sendable {
 }
 
 /// Why a command had no effect.
-public struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
-    public enum Code: UInt8, CaseIterable, Hashable, Sendable {
+package struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
+    package enum Code: UInt8, CaseIterable, Hashable, Sendable {
         case badRequest = 1
         case notFound, conflict
     }
 
-    public var code: Code
-    public var message: String
+    package var code: Code
+    package var message: String
 
-    public init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
-    public var description: String { message }
+    package init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
+    package var description: String { message }
 }

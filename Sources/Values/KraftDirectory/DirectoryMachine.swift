@@ -3,21 +3,21 @@ import KraftMachines
 /// Lets the group `kraft.directory` replicate the cluster's metadata like any other state machine.
 /// The rules for commands are in `Directory.apply(_:)`, and use neither the log index nor the time.
 extension Directory: StateMachine {
-    public static var typeName: String { "kraft.directory" }
+    package static var typeName: String { "kraft.directory" }
 
-    public mutating func apply(
+    package mutating func apply(
         _ command: DirectoryCommand, at context: ApplyContext
     ) -> DirectoryReply { apply(unbatched: command) }
 
     /// Accepts commands, batches of them, the steps of deletions, horizons, and the pieces of a lost directory's table.
-    public static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
+    package static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
         TablePiece(entry: command) != nil
             || DirectoryCommand(entry: command) != nil || CommandBatch(entry: command) != nil
             || DeletionCommand(entry: command) != nil || TableHorizon(entry: command) != nil
     }
 
     /// Applies the entries that `canDecode` accepts.
-    public mutating func apply(_ batch: KraftMachines.CommittedBatch, replies: inout ReplyBuffer) {
+    package mutating func apply(_ batch: KraftMachines.CommittedBatch, replies: inout ReplyBuffer) {
         for (_, bytes) in batch {
             if let piece = TablePiece(entry: bytes) {
                 replies.append(apply(piece, bytes.dropFirst()))
@@ -37,7 +37,7 @@ extension Directory: StateMachine {
     }
 
     /// Returns the whole directory. The copy is cheap, because it shares the original's pages.
-    public func answer(_ query: Void) -> Directory { self }
+    package func answer(_ query: Void) -> Directory { self }
 }
 
 extension Directory: BuiltInStateMachine {}

@@ -8,54 +8,54 @@ import RaftCore
 /// The order between the lists doesn't matter, because an effect appears only once everything it
 /// depends on is durable. An answer, a vote or an acknowledgement appears only in a turn after the
 /// `logWritten` of the batch that it depends on.
-public struct Effects {
+package struct Effects {
     /// Connect to this address. Answered by `connected` or `closed`.
-    public var connects: [(connection: ConnectionID, address: String)] = []
+    package var connects: [(connection: ConnectionID, address: String)] = []
     /// Close after everything queued before has been sent. No further events of the connection
     /// follow. Like `sends`, it may name a connection that has closed in the meantime; then do
     /// nothing.
-    public var closes: [ConnectionID] = []
+    package var closes: [ConnectionID] = []
     /// Queue a block on a connection. Answered by `sent`. At most one per connection and turn.
-    public var sends: [(connection: ConnectionID, block: Block)] = []
+    package var sends: [(connection: ConnectionID, block: Block)] = []
     /// Write to the log and sync. Answered by `logWritten` or `logWriteFailed`. At most one write
     /// is in flight.
-    public var logWrites: [LogWrite] = []
+    package var logWrites: [LogWrite] = []
     /// Create log files. Answered by `segmentPrepared` or `segmentFailed`.
-    public var segmentPreparations: [SegmentPreparation] = []
+    package var segmentPreparations: [SegmentPreparation] = []
     /// Remove the files of these segments if they exist. Nothing waits for this.
-    public var segmentRemovals: [UInt64] = []
+    package var segmentRemovals: [UInt64] = []
     /// Read entries that are no longer in memory. Answered by `logRead` or `logReadFailed`.
-    public var logReads: [LogRead] = []
+    package var logReads: [LogRead] = []
     /// Take snapshots of state machines. Answered by `snapshotCaptured` or `snapshotCaptureFailed`.
-    public var snapshotCaptures: [SnapshotCapture] = []
-    public var snapshotReads: [SnapshotRead] = []
-    public var snapshotWrites: [SnapshotWrite] = []
+    package var snapshotCaptures: [SnapshotCapture] = []
+    package var snapshotReads: [SnapshotRead] = []
+    package var snapshotWrites: [SnapshotWrite] = []
     /// Remove these files if they exist, including unfinished ones. Nothing waits for this.
-    public var snapshotRemovals: [SnapshotName] = []
+    package var snapshotRemovals: [SnapshotName] = []
     /// Load snapshots into state machines. Answered by `restored` or `restoreFailed`.
-    public var snapshotRestores: [SnapshotRestore] = []
+    package var snapshotRestores: [SnapshotRestore] = []
     /// Work for state machines that run on worker threads.
     package var machineJobs: [MachineJob] = []
     /// The outcomes of requests. Each token is completed exactly once.
-    public var completions: [Completion] = []
+    package var completions: [Completion] = []
     /// The bytes of the replies in `completions`.
-    public var replyBytes = ByteWriter()
+    package var replyBytes = ByteWriter()
     /// Why state machines have refused commands in `completions`, if they have said so.
     package var refusalReasons: [RequestToken: CommandRefusal] = [:]  // ordered: only for look-ups
     /// Queries that may run now on the group's state machine.
-    public var readsReady: [(token: RequestToken, slot: GroupSlot)] = []
+    package var readsReady: [(token: RequestToken, slot: GroupSlot)] = []
     /// Messages from other nodes' servers for this node's server.
-    public var serverMessages: [(from: NodeID, bytes: [UInt8])] = []
+    package var serverMessages: [(from: NodeID, bytes: [UInt8])] = []
     /// What happened, for logs, metrics and the manager's events.
-    public var notices: [Notice] = []
+    package var notices: [Notice] = []
     /// What peers have found wrong with this node's data folder. Each belongs to a `connectionRefused` in
     /// `notices`, whose case is public and so can't carry it.
     package var ownRefusals: [(connection: ConnectionID, refusal: NodeRefusal)] = []
 
-    public init() {}
+    package init() {}
 
     /// Clears all effects, once the driver has executed them.
-    public mutating func removeAll() {
+    package mutating func removeAll() {
         if !connects.isEmpty { connects.removeAll(keepingCapacity: true) }
         if !closes.isEmpty { closes.removeAll(keepingCapacity: true) }
         if !sends.isEmpty { sends.removeAll(keepingCapacity: true) }
@@ -138,7 +138,7 @@ public struct Completion {
 }
 
 /// Something worth reporting in logs, metrics and the manager's events. Never affects decisions.
-public enum Notice: Sendable {
+package enum Notice: Sendable {
     case leaderChanged(slot: GroupSlot, leader: NodeID, term: Term)
     case groupCreated(slot: GroupSlot, name: GroupName)
     /// `isFormerMember`: the group still exists on other nodes.

@@ -526,13 +526,13 @@ public struct ApplyWork {
     }
 
     /// Asks the state machine to give up the keys in `part`, by calling its `split(off:)`.
-    public struct Parting {
-        public let part: KeyPart
+    package struct Parting {
+        package let part: KeyPart
         /// The group that the part belongs to from now on.
-        public let child: GroupID
+        package let child: GroupID
         /// Keep the split-off state for the `SnapshotRestore` with this name, which follows in this
         /// turn. Nil if this node doesn't need that state.
-        public let name: SnapshotName?
+        package let name: SnapshotName?
         /// The parent's keys before the split; nil below `AuditLevel.partitions`.
         package let owned: KeyPart?
     }

@@ -7,7 +7,7 @@ extension Engine {
     /// Why a group can't serve this node's clients; nil if nothing prevents it. For example, nodes
     /// disagree about the group's first members, too few voters are available, a backup is being
     /// restored, or the replica here has stopped applying.
-    public func blockingReason(of slot: GroupSlot) -> String? {
+    package func blockingReason(of slot: GroupSlot) -> String? {
         if isOutvoted, let conflict = foundingConflict { return conflict.description }
         if groups[slot].isClosed, wantOfVoters(in: slot) == nil {
             return "a backup is being restored. If that was interrupted, run the restore again"
@@ -74,7 +74,7 @@ extension Engine {
 
     /// What a membership change waits for, as far as this node knows: new voters that are catching
     /// up, or a majority. Nil if `change` isn't in progress.
-    public func awaited(by change: EntryPosition, in slot: GroupSlot) -> String? {
+    package func awaited(by change: EntryPosition, in slot: GroupSlot) -> String? {
         let membership = groups[slot].raft.membership
         guard change == membership.goal?.change ?? membership.finished?.change else { return nil }
         return awaitedByChange(of: slot)
@@ -97,7 +97,7 @@ extension Engine {
     }
 
     /// Why a membership change of a group can't begin now, as far as this node knows.
-    public func reasonBlockingChange(of slot: GroupSlot) -> String? {
+    package func reasonBlockingChange(of slot: GroupSlot) -> String? {
         if let blockingReason = blockingReason(of: slot) { return blockingReason }
         if let awaited = awaitedByChange(of: slot) { return "it waits for \(awaited)" }
         let damaged = groups[slot].damagedMembers.map(\.node)

@@ -5,7 +5,7 @@ import RaftCore
 /// node's API and for tests. A `slot` is a group's index in the engine's tables.
 extension Engine {
     /// The group's state, role, log indexes and members, as this node sees them.
-    public func status(of slot: GroupSlot) -> GroupStatus {
+    package func status(of slot: GroupSlot) -> GroupStatus {
         status(of: groups[slot], in: slot)
     }
 
@@ -76,42 +76,42 @@ extension Engine {
     /// Like `GroupMetrics.commandsApplied`, with each write of a batch or a transaction.
     package func writesApplied(in slot: GroupSlot) -> UInt64 { groups[slot].writesApplied }
 
-    public func id(of slot: GroupSlot) -> GroupID { groups[slot].id }
-    public func name(of slot: GroupSlot) -> GroupName { groups[slot].name }
+    package func id(of slot: GroupSlot) -> GroupID { groups[slot].id }
+    package func name(of slot: GroupSlot) -> GroupName { groups[slot].name }
 
     /// The group's leader as far as this replica knows, and its term.
     package func leader(of slot: GroupSlot) -> (node: NodeID, term: Term) {
         groups[slot].leadership
     }
 
-    public func appliedIndex(of slot: GroupSlot) -> LogIndex {
+    package func appliedIndex(of slot: GroupSlot) -> LogIndex {
         groups[slot].appliedIndex
     }
 
     /// The group's counters since this node started.
-    public func metrics(of slot: GroupSlot) -> GroupMetrics {
+    package func metrics(of slot: GroupSlot) -> GroupMetrics {
         var metrics: GroupMetrics = groups[slot].metrics
         metrics.sessions = sessionCount(of: slot)
         return metrics
     }
 
-    public var nodeMetrics: NodeMetrics { counters }
+    package var nodeMetrics: NodeMetrics { counters }
 
-    public var logStatus: LogStatus { log.status }
+    package var logStatus: LogStatus { log.status }
 
     /// Whether this node has left the cluster, so that no other node talks to it any more.
-    public var hasLeft: Bool { links.roster.hasLeft }
+    package var hasLeft: Bool { links.roster.hasLeft }
 
     /// Whether peers know this node by another data folder, and none has readmitted it with its
     /// present folder yet.
-    public var isShutOut: Bool { links.roster.isShutOut }
+    package var isShutOut: Bool { links.roster.isShutOut }
 
     /// Whether this data folder has replaced another folder of this node, however long ago.
     package var isSuccessor: Bool { links.roster.isSuccessor }
     package var commandSizeLimitBytes: Int { configuration.limits.commandSizeBytes }
 
     /// The state of the connection to each known node, and what that node last reported.
-    public func peerStatus(now: Instant) -> [PeerStatus] {
+    package func peerStatus(now: Instant) -> [PeerStatus] {
         links.peers.indices.map { index in
             let (peer, member) = (links.peers[index], links.roster[index])
             let isRefused = now < peer.report.unknownPeerRefusedAt + PeerReport.unknownPeerMemory

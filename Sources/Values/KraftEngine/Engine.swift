@@ -12,7 +12,7 @@ import RaftCore
 ///
 /// The engine is assembled from the pieces below. Each keeps its own state and knows none of the
 /// others; only the extensions of `Engine` connect them. `docs/architecture.md` has the picture.
-public struct Engine: ~Copyable {
+package struct Engine: ~Copyable {
     // The compiler's ownership checker counts all fields before the one that is used, at every use.
     // So the most used piece comes first, and pieces with many fields come last.
     var groups: GroupTable
@@ -60,7 +60,7 @@ public struct Engine: ~Copyable {
     /// before that batch is durable.
     var bootBatch: UInt64 = 0
     /// The log was damaged once, so this node may have forgotten entire replicas.
-    public let isForgetful: Bool
+    package let isForgetful: Bool
     /// This node may have forgotten replicas: its log was damaged, or it had another data folder.
     var mayHaveForgotten: Bool { isForgetful || links.roster.isSuccessor || links.roster.isShutOut }
     /// The log batch that records the latest removal of a group.
@@ -92,7 +92,7 @@ public struct Engine: ~Copyable {
     var handOvers = HandOvers()
     var divisionOffers: DivisionOffers = DivisionOffers()
     /// How many groups this node leads.
-    public internal(set) var groupsLed = 0
+    package internal(set) var groupsLed = 0
 
     // Requests.
     /// This turn's proposals, until they are appended to the log.
@@ -117,7 +117,7 @@ public struct Engine: ~Copyable {
     /// The node is shutting down, and transfers its leaderships to other nodes.
     var isTransferringLeaderships = false
     /// What the driver must execute after `endTurn`.
-    public var effects = Effects()
+    package var effects = Effects()
     let configuration: EngineConfiguration
     var counters = NodeMetrics()
     var rare = RareBranches()
@@ -133,7 +133,7 @@ public struct Engine: ~Copyable {
     /// - Throws: `configuration` for limits that can't work, `storage` if the log can't be trusted
     ///   or a part of the folder is missing, `conflict` if the folder belongs to another node or
     ///   cluster.
-    public init(
+    package init(
         _ configuration: EngineConfiguration, directory: inout some LogDirectory, boot: UInt64,
         seed: UInt64, now: Instant, wire: any WireFormat = StandardWireFormat()
     ) throws(KraftError) {
@@ -216,7 +216,7 @@ public struct Engine: ~Copyable {
     // MARK: Turns
 
     /// Handles one event. This is cheap: work is collected until `endTurn`.
-    public mutating func step(_ event: Event, now: Instant) {
+    package mutating func step(_ event: Event, now: Instant) {
         switch event {
         case .tick: tick(now: now)
         case .wallClock(let time): wallClockReported(time, now: now)
@@ -257,7 +257,7 @@ public struct Engine: ~Copyable {
     /// - Parameter now: The driver's monotonic time.
     /// - Parameter apply: Passes committed commands to their group's state machine, appends one
     ///   reply for each, and returns the machine's `nextDeadline`. It must not use the engine.
-    public mutating func endTurn(
+    package mutating func endTurn(
         now: Instant, apply: (ApplyWork, inout ReplyBuffer) -> GroupTime?
     ) {
         endTurn(now: now, clock: TurnMeter.estimatedTime(after:), apply: apply)
@@ -322,7 +322,7 @@ public struct Engine: ~Copyable {
     }
 
     /// The latest time at which `tick` is due; `.never` if nothing is.
-    public var nextWakeUp: Instant {
+    package var nextWakeUp: Instant {
         if isFenced { return .never }
         // Work found after the turn, while its commands were applied, is left to the next turn.
         if reclaim.wantsTurn || schedule.hasTouched || hasApplyBacklog { return turnTime }

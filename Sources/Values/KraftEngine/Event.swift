@@ -15,7 +15,7 @@ public typealias RequestToken = UInt64
 /// An input to `Engine.step`. The engine does no IO, so its driver (the real runtime or the
 /// simulator) reports time, network traffic and the results of `Effects` as events. Buffers are
 /// valid only during the call.
-public enum Event {
+package enum Event {
     /// The time of `nextWakeUp` has come.
     case tick
     /// The current reading of the node's wall clock. Report it before any other event, and then
@@ -70,50 +70,50 @@ public enum Event {
 
 /// Write these pieces one after the other at `offset` of the segment, then sync its data. Only one
 /// write is in flight at a time.
-public struct LogWrite: Sendable {
-    public typealias ID = UInt64
-    public var id: ID
-    public var segment: UInt64
-    public var offset: Int
-    public var pieces: [Piece]
+package struct LogWrite: Sendable {
+    package typealias ID = UInt64
+    package var id: ID
+    package var segment: UInt64
+    package var offset: Int
+    package var pieces: [Piece]
 
-    public struct Piece: Sendable {
-        public var block: Block
-        public var range: Range<Int>
+    package struct Piece: Sendable {
+        package var block: Block
+        package var range: Range<Int>
     }
 
-    public var byteCount: Int { pieces.reduce(0) { $0 + $1.range.count } }
+    package var byteCount: Int { pieces.reduce(0) { $0 + $1.range.count } }
 }
 
 /// Create a segment file of this size, all zero except the header, and make it and its directory
 /// entry durable. It must appear under its name completely or not at all. When a log is converted,
 /// the header is the whole content, and the file takes the place of one with the same name.
-public struct SegmentPreparation: Sendable {
-    public var number: UInt64
-    public var sizeBytes: Int
-    public var header: [UInt8]
+package struct SegmentPreparation: Sendable {
+    package var number: UInt64
+    package var sizeBytes: Int
+    package var header: [UInt8]
     /// The file of this freed segment may be reused for the new one. Remove its old name first,
     /// then zero it. If the file is missing, create a new one.
-    public var recycles: UInt64?
+    package var recycles: UInt64?
     /// How much disk space must stay free afterwards, unless a file is recycled. If that isn't
     /// possible, report a lack of space.
-    public var spareBytes = 0
+    package var spareBytes = 0
     /// Writes are already waiting for it. Otherwise there is time until the current segment is
     /// full.
-    public var isUrgent = false
+    package var isUrgent = false
 }
 
 /// Read back part of a segment. Never goes beyond what was reported as written.
-public struct LogRead: Sendable {
-    public typealias ID = UInt64
-    public var id: ID
-    public var segment: UInt64
-    public var offset: Int
-    public var count: Int
+package struct LogRead: Sendable {
+    package typealias ID = UInt64
+    package var id: ID
+    package var segment: UInt64
+    package var offset: Int
+    package var count: Int
 }
 
 /// The log folder as the engine finds it at startup. Used only inside `Engine.init`.
-public protocol LogDirectory {
+package protocol LogDirectory {
     /// Numbers of the segment files, ascending.
     mutating func segmentNumbers() throws(KraftError) -> [UInt64]
     /// The whole content of a segment file.
@@ -139,6 +139,6 @@ public protocol LogDirectory {
 }
 
 extension LogDirectory {
-    public mutating func marks() throws(KraftError) -> FolderMarks? { nil }
-    public mutating func mark(store: UInt64) throws(KraftError) {}
+    package mutating func marks() throws(KraftError) -> FolderMarks? { nil }
+    package mutating func mark(store: UInt64) throws(KraftError) {}
 }

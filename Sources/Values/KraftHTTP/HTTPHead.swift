@@ -1,9 +1,9 @@
 /// The first line and the header fields of an HTTP request or response, as received. The parser
 /// fills it, and reuses its memory for the connection's next message. Names and values stay bytes
 /// in one buffer until they are asked for.
-public struct HTTPHead: Sendable {
+package struct HTTPHead: Sendable {
     /// The methods that servers usually tell apart.
-    public enum Method: UInt8, Sendable {
+    package enum Method: UInt8, Sendable {
         case delete, get, head, post, put
     }
 
@@ -20,22 +20,22 @@ public struct HTTPHead: Sendable {
     private var fields: [Field] = []
 
     /// Nil for other methods.
-    public private(set) var method: Method?
+    package private(set) var method: Method?
     /// The name of a method that isn't a `Method`.
     private var otherMethodName = ""
     /// The status of a response; 0 for a request.
-    public internal(set) var status = 0
+    package internal(set) var status = 0
     /// Whether the connection can be used for another message.
-    public internal(set) var isKeptAlive = true
+    package internal(set) var isKeptAlive = true
     /// HTTP/1.0 closes connections unless both sides agree to keep them.
-    public internal(set) var isVersion10 = false
+    package internal(set) var isVersion10 = false
     /// The length of the body, if the head names one.
-    public internal(set) var contentLength: Int?
-    public internal(set) var isChunked = false
+    package internal(set) var contentLength: Int?
+    package internal(set) var isChunked = false
 
-    public var hasBody: Bool { isChunked || (contentLength ?? 0) > 0 }
+    package var hasBody: Bool { isChunked || (contentLength ?? 0) > 0 }
 
-    public var methodName: String {
+    package var methodName: String {
         switch method {
         case .delete: "DELETE"
         case .get: "GET"
@@ -49,12 +49,12 @@ public struct HTTPHead: Sendable {
     // MARK: Reading
 
     /// The target of a request as it was sent. Valid only during the call.
-    public func withTarget<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+    package func withTarget<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         text.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[..<targetCount])) }
     }
 
     /// The path and query of a request, still encoded.
-    public var target: String {
+    package var target: String {
         let target = String(decoding: text[..<targetCount], as: UTF8.self)
         guard targetCount > 0, text[0] != UInt8(ascii: "/") else { return target }
         // Servers must accept `http://host/path` as well (RFC 9112, section 3.2.2).
@@ -63,20 +63,20 @@ public struct HTTPHead: Sendable {
         return "/" + (parts.count > 3 ? parts[3] : "")
     }
 
-    public var fieldCount: Int { fields.count }
+    package var fieldCount: Int { fields.count }
 
-    public func name(at index: Int) -> String {
+    package func name(at index: Int) -> String {
         let field = fields[index]
         return String(decoding: text[Int(field.nameStart)..<Int(field.valueStart)], as: UTF8.self)
     }
 
-    public func value(at index: Int) -> String {
+    package func value(at index: Int) -> String {
         let field = fields[index]
         return String(decoding: text[Int(field.valueStart)..<Int(field.end)], as: UTF8.self)
     }
 
     /// Whether a field's name starts with these lower-case letters. Ignores the case of the name.
-    public func hasName(at index: Int, startingWith start: StaticString) -> Bool {
+    package func hasName(at index: Int, startingWith start: StaticString) -> Bool {
         let field = fields[index]
         let (begin, end) = (Int(field.nameStart), Int(field.valueStart))
         return end - begin >= start.utf8CodeUnitCount && matches(start, at: begin)
@@ -108,7 +108,7 @@ public struct HTTPHead: Sendable {
 
     /// The value of a field, by its lower-case name. If there are several fields with this name,
     /// their values are joined by commas.
-    public subscript(name: StaticString) -> String? {
+    package subscript(name: StaticString) -> String? {
         var value: String?
         for index in fields.indices {
             let field = fields[index]

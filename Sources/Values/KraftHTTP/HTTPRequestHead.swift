@@ -1,6 +1,6 @@
 /// Encodes the request line and the header fields of an HTTP/1.1 request. It validates each part,
 /// so that a caller's text can't inject further fields or requests.
-public enum HTTPRequestHead {
+package enum HTTPRequestHead {
     /// Encodes a head, with `Host` and `Content-Length`.
     ///
     /// - Parameter method: The method, such as `GET`.
@@ -9,7 +9,7 @@ public enum HTTPRequestHead {
     /// - Parameter fields: Further header fields.
     /// - Parameter bodyCount: The body's length in bytes. Nil for a request without a body.
     /// - Returns: Nil if a part would make the request invalid, such as a line break in a field.
-    public static func bytes(
+    package static func bytes(
         _ method: String, _ target: String, host: String, fields: [(name: String, value: String)],
         bodyCount: Int?
     ) -> [UInt8]? {

@@ -2,8 +2,8 @@
 ///
 /// The client sends one request at a time. It calls `expect` before each request, passes incoming
 /// bytes to `receive`, and then polls `next` for events.
-public struct HTTPResponseReader: ~Copyable {
-    public enum Event: Equatable, Sendable {
+package struct HTTPResponseReader: ~Copyable {
+    package enum Event: Equatable, Sendable {
         /// More bytes are needed.
         case none
         /// The response has begun: see `head`.
@@ -21,19 +21,19 @@ public struct HTTPResponseReader: ~Copyable {
     private var inputStart = 0
     private var isInBody = false
 
-    public init() {}
+    package init() {}
 
-    public var head: HTTPHead { _read { yield parser.head } }
+    package var head: HTTPHead { _read { yield parser.head } }
 
     /// Must be called before each request. A response to HEAD has no body.
-    public mutating func expect(bodiless: Bool) { parser.skipsBodies = bodiless }
+    package mutating func expect(bodiless: Bool) { parser.skipsBodies = bodiless }
 
-    public mutating func receive(_ bytes: UnsafeRawBufferPointer) {
+    package mutating func receive(_ bytes: UnsafeRawBufferPointer) {
         input.append(contentsOf: bytes)
     }
 
     /// Call this until it returns `none`, `end` or `malformed`.
-    public mutating func next() -> Event {
+    package mutating func next() -> Event {
         while isInBody || inputStart < input.count {
             switch parse() {
             case .failed: return .malformed
@@ -70,14 +70,14 @@ public struct HTTPResponseReader: ~Copyable {
 
     /// The part of the body that has arrived since the last call. The last part may arrive together
     /// with `end`.
-    public mutating func takeBody() -> [UInt8] {
+    package mutating func takeBody() -> [UInt8] {
         var part: [UInt8] = []
         swap(&part, &parser.body)
         return part
     }
 
     /// The server has closed the connection. Returns `end` if this completes the response.
-    public mutating func finish() -> Event {
+    package mutating func finish() -> Event {
         switch parser.finish() {
         case .end: .end
         case .starved, .head: .none

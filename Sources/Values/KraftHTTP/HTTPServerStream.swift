@@ -17,8 +17,8 @@
 ///
 /// The stream handles keep-alive, `Expect: 100-continue` and `HEAD`. If a request is answered
 /// early, the rest of its body is read and dropped to keep the connection, up to `dropLimitBytes`.
-public struct HTTPServerStream: ~Copyable {
-    public enum Event: Equatable, Sendable {
+package struct HTTPServerStream: ~Copyable {
+    package enum Event: Equatable, Sendable {
         /// Nothing to do until more bytes arrive or the current request is answered.
         case none
         /// A request has begun: see `head`. Choose how to handle its body with `collectBody` or
@@ -48,7 +48,7 @@ public struct HTTPServerStream: ~Copyable {
     }
 
     /// How much of a refused body is read in order to keep the connection.
-    public static let dropLimitBytes = 4 << 20
+    package static let dropLimitBytes = 4 << 20
 
     private var parser = HTTPParser(.requests)
     private var phase = Phase.head
@@ -59,30 +59,30 @@ public struct HTTPServerStream: ~Copyable {
     private var isLast = false
 
     /// Bytes for the client. The owner removes them once they are sent.
-    public var output: [UInt8] = []
+    package var output: [UInt8] = []
 
-    public init() {}
+    package init() {}
 
     /// The head of the current request.
-    public var head: HTTPHead { _read { yield parser.head } }
+    package var head: HTTPHead { _read { yield parser.head } }
     /// The body of the current request. Complete after the event `request`.
-    public var body: [UInt8] { _read { yield parser.body } }
+    package var body: [UInt8] { _read { yield parser.body } }
     /// After `malformed`: the limit that the head has exceeded, in words; nil if there is none.
     package var exceededLimit: String? { parser.exceededLimit }
 
     /// Received bytes that haven't been parsed yet.
-    public var waitingByteCount: Int { input.count - inputStart }
+    package var waitingByteCount: Int { input.count - inputStart }
     /// All received bytes that are still in memory, parsed or not.
     var keptByteCount: Int { input.count }
 
     /// Whether the connection ends after `output` has been sent.
-    public var isEnding: Bool { phase == .ended }
+    package var isEnding: Bool { phase == .ended }
 
     /// Whether a client that has stopped sending may still get an answer.
-    public var isAnswering: Bool { phase == .answering || phase == .decision }
+    package var isAnswering: Bool { phase == .answering || phase == .decision }
 
     /// Whether a request has begun but isn't complete yet.
-    public var isReceiving: Bool {
+    package var isReceiving: Bool {
         switch phase {
         case .head: waitingByteCount > 0 || isInHead
         case .collecting, .streaming, .dropping: true
@@ -94,12 +94,12 @@ public struct HTTPServerStream: ~Copyable {
 
     // MARK: In
 
-    public mutating func receive(_ bytes: UnsafeRawBufferPointer) {
+    package mutating func receive(_ bytes: UnsafeRawBufferPointer) {
         guard phase != .ended else { return }
         input.append(contentsOf: bytes)
     }
 
-    public mutating func next() -> Event {
+    package mutating func next() -> Event {
         while true {
             switch phase {
             case .decision, .answering, .ended: return .none
@@ -168,7 +168,7 @@ public struct HTTPServerStream: ~Copyable {
     }
 
     /// Collects the whole body. If it exceeds `limit`, `next` returns `tooLarge`.
-    public mutating func collectBody(limit: Int) {
+    package mutating func collectBody(limit: Int) {
         precondition(phase == .decision, "there is no new request")
         bodyLimit = limit
         parser.bodyLimit = limit
@@ -176,7 +176,7 @@ public struct HTTPServerStream: ~Copyable {
     }
 
     /// Reports each part of the body as it arrives.
-    public mutating func streamBody() {
+    package mutating func streamBody() {
         precondition(phase == .decision, "there is no new request")
         bodyLimit = .max
         parser.bodyLimit = .max
@@ -196,7 +196,7 @@ public struct HTTPServerStream: ~Copyable {
     }
 
     /// The part of a streamed body that has arrived since the last call.
-    public mutating func takeBody() -> [UInt8] {
+    package mutating func takeBody() -> [UInt8] {
         var part: [UInt8] = []
         swap(&part, &parser.body)
         return part
@@ -206,7 +206,7 @@ public struct HTTPServerStream: ~Copyable {
 
     /// Begins the answer to the current request. Call `addField` for each field, then `endHead`,
     /// `addBody` for the body, and `endAnswer`.
-    public mutating func beginAnswer(_ status: Int) {
+    package mutating func beginAnswer(_ status: Int) {
         if phase == .collecting || phase == .streaming || phase == .decision {
             // The rest is too long to be worth reading, or may never arrive.
             let isLong = (parser.head.contentLength ?? 0) > HTTPServerStream.dropLimitBytes
@@ -219,7 +219,7 @@ public struct HTTPServerStream: ~Copyable {
         output.append("\r\n")
     }
 
-    public mutating func addField(_ name: String, _ value: String) {
+    package mutating func addField(_ name: String, _ value: String) {
         output.append(contentsOf: name.utf8)
         output.append(": ")
         output.append(contentsOf: value.utf8)
@@ -240,7 +240,7 @@ public struct HTTPServerStream: ~Copyable {
     ///
     /// - Parameter bodyCount: The body's length in bytes.
     /// - Parameter lines: Further fields, already encoded, each with its line end.
-    public mutating func endHead(bodyCount: Int, _ lines: [UInt8]) {
+    package mutating func endHead(bodyCount: Int, _ lines: [UInt8]) {
         output.append("Content-Length: ")
         output.append(decimal: bodyCount)
         output.append("\r\n")
@@ -258,13 +258,13 @@ public struct HTTPServerStream: ~Copyable {
         output.append("\r\n")
     }
 
-    public mutating func addBody(_ bytes: some Collection<UInt8>) {
+    package mutating func addBody(_ bytes: some Collection<UInt8>) {
         // The answer to HEAD has the same head as the answer to GET, but no body.
         if parser.head.method != .head { output.append(contentsOf: bytes) }
     }
 
     /// The answer is complete. `next` continues with the next request.
-    public mutating func endAnswer() {
+    package mutating func endAnswer() {
         switch phase {
         case _ where isLast: phase = .ended
         case .answering: phase = .head
@@ -277,5 +277,5 @@ public struct HTTPServerStream: ~Copyable {
 
     /// Closes the connection after the current request. Call it while a request is in progress: the
     /// next head resets it.
-    public mutating func endSoon() { isLast = true }
+    package mutating func endSoon() { isLast = true }
 }

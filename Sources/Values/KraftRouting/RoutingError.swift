@@ -42,22 +42,22 @@ public struct RoutingError: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 /// The limits of a router. Exceeding them throws `RoutingError.Code.outOfBounds`.
-public enum RoutingLimits {
+package enum RoutingLimits {
     /// The number of groups in a router.
-    public static let groups = 1 << 20
+    package static let groups = 1 << 20
     /// The number of intervals in a table, of points on a ring, and of slots in a hash router. A
     /// full table of numbers takes 48 MiB.
-    public static let intervals = 1 << 22
+    package static let intervals = 1 << 22
     /// The size of a border or prefix: as long as the longest key of the key-value store.
-    public static let borderBytes = 4096
+    package static let borderBytes = 4096
     /// The total size of all borders in a table.
-    public static let tableBytes = 1 << 28
+    package static let tableBytes = 1 << 28
     /// The number of virtual nodes for each unit of weight.
-    public static let virtualNodes = 1 << 16
+    package static let virtualNodes = 1 << 16
     /// The weight of a group on the ring.
-    public static let weight = 1 << 16
+    package static let weight = 1 << 16
     /// The highest epoch or version. No table changes often enough to reach it.
-    public static let epoch = Epoch(1 << 62)
+    package static let epoch = Epoch(1 << 62)
 
     static func check(groupCount count: Int) throws(RoutingError) {
         guard count > 0 else { throw RoutingError(.noGroup, "a router needs at least one group") }

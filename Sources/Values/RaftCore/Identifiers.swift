@@ -73,28 +73,28 @@ public struct LogIndex: RawRepresentable, Codable, Hashable, Comparable, Sendabl
 /// A point on a node's monotonic clock, in nanoseconds from an origin that the driver chooses.
 ///
 /// Time reaches the protocol only inside events. Two nodes' instants can't be compared.
-public struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible {
-    public let nanoseconds: UInt64
+@usableFromInline package struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible {
+    @usableFromInline package let nanoseconds: UInt64
 
-    @inlinable public init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
+    @inlinable package init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
 
-    @inlinable public static var zero: Instant { Instant(nanoseconds: 0) }
+    @inlinable package static var zero: Instant { Instant(nanoseconds: 0) }
     /// Later than any instant that a clock can show: "no deadline".
-    @inlinable public static var never: Instant { Instant(nanoseconds: .max) }
+    @inlinable package static var never: Instant { Instant(nanoseconds: .max) }
 
-    @inlinable public static func < (a: Instant, b: Instant) -> Bool {
+    @inlinable package static func < (a: Instant, b: Instant) -> Bool {
         a.nanoseconds < b.nanoseconds
     }
     /// Saturates at `.never`.
-    @inlinable public static func + (a: Instant, span: Nanoseconds) -> Instant {
+    @inlinable package static func + (a: Instant, span: Nanoseconds) -> Instant {
         let (sum, overflow) = a.nanoseconds.addingReportingOverflow(span.rawValue)
         return overflow ? .never : Instant(nanoseconds: sum)
     }
     /// The time from `from` to `to`; zero if `from` is the later one.
-    @inlinable public static func - (to: Instant, from: Instant) -> Nanoseconds {
+    @inlinable package static func - (to: Instant, from: Instant) -> Nanoseconds {
         Nanoseconds(to < from ? 0 : to.nanoseconds - from.nanoseconds)
     }
-    public var description: String { "\(nanoseconds / 1_000_000)ms" }
+    @usableFromInline package var description: String { "\(nanoseconds / 1_000_000)ms" }
 }
 
 /// A length of time. Never negative.

@@ -23,7 +23,7 @@ public struct EntryPosition: Hashable, Sendable {
 /// needs to match logs and to vote. Its owner stores the bytes.
 ///
 /// Terms come in long runs, so this takes a few words per group, however long the log is.
-public struct LogTerms: Sendable {
+@usableFromInline package struct LogTerms: Sendable {
     /// Consecutive entries of one term, from `first` to the start of the next run.
     struct Run {
         /// Zero if there is no run.
@@ -39,22 +39,22 @@ public struct LogTerms: Sendable {
     /// The earlier runs, ascending in index and in term.
     private var older: [Run] = []
     /// The last entry that was compacted away. The log starts after it.
-    public private(set) var base: EntryPosition
-    public private(set) var lastIndex: LogIndex
+    @usableFromInline package private(set) var base: EntryPosition
+    package private(set) var lastIndex: LogIndex
 
-    public init(base: EntryPosition = .start) {
+    package init(base: EntryPosition = .start) {
         self.base = base
         lastIndex = base.index
     }
 
-    @inlinable public var firstIndex: LogIndex { base.index.next }
+    @inlinable package var firstIndex: LogIndex { base.index.next }
 
-    public var last: EntryPosition {
+    package var last: EntryPosition {
         newest.isNone ? base : EntryPosition(index: lastIndex, term: newest.term)
     }
 
     /// The term of an entry; nil outside `base ... last`.
-    public func term(at index: LogIndex) -> Term? {
+    package func term(at index: LogIndex) -> Term? {
         guard index <= lastIndex, index >= base.index else { return nil }
         if newest.first <= index, !newest.isNone { return newest.term }
         var position = older.count
@@ -66,7 +66,7 @@ public struct LogTerms: Sendable {
     }
 
     /// Appends `count` entries of one term.
-    public mutating func append(count: Int, term: Term) {
+    package mutating func append(count: Int, term: Term) {
         precondition(count > 0, "an empty run")
         if newest.isNone {
             precondition(base.term <= term, "terms fall within a log")
@@ -82,7 +82,7 @@ public struct LogTerms: Sendable {
     }
 
     /// Drops the entries from `index` on.
-    public mutating func truncate(from index: LogIndex) {
+    package mutating func truncate(from index: LogIndex) {
         precondition(
             index > base.index && index <= lastIndex, "truncates entries that the log doesn't have")
         while newest.first >= index { newest = older.popLast() ?? .none }
@@ -91,7 +91,7 @@ public struct LogTerms: Sendable {
 
     /// Drops the entries up to `index`, which becomes the base. Does nothing if they are already
     /// gone.
-    public mutating func compact(upTo index: LogIndex) {
+    package mutating func compact(upTo index: LogIndex) {
         guard index > base.index else { return }
         guard let term = term(at: index) else {
             preconditionFailure("compacts up to \(index), which the log doesn't have")
@@ -130,7 +130,7 @@ public struct LogTerms: Sendable {
     }
 
     /// The last entry of the run that contains `index`. The log must hold `index`.
-    public func endOfRun(at index: LogIndex) -> LogIndex {
+    package func endOfRun(at index: LogIndex) -> LogIndex {
         if newest.first <= index { return lastIndex }
         var end = newest.first.previous
         for run in older.reversed() {

@@ -1,7 +1,7 @@
 /// The Raft messages between a group's replicas. They are small values without the entries' bytes,
 /// which the owner of the `Raft` sends along with an `Append`. "Section" refers to Ongaro's
 /// dissertation.
-public enum Message: Hashable, Sendable {
+@usableFromInline package enum Message: Hashable, Sendable {
     case append(Append)
     case appendReply(AppendReply)
     case heartbeat(Heartbeat)
@@ -16,15 +16,15 @@ public enum Message: Hashable, Sendable {
     indirect case snapshot(Snapshot)
 
     /// AppendEntries (section 3.5): entries of **one** term that follow `previous`.
-    public struct Append: Hashable, Sendable {
-        public var term: Term
-        public var previous: EntryPosition
-        public var entriesTerm: Term
+    @usableFromInline package struct Append: Hashable, Sendable {
+        package var term: Term
+        package var previous: EntryPosition
+        package var entriesTerm: Term
         /// 0 for a probe, or to announce the commit index.
-        public var count: Int
-        public var commit: LogIndex
+        package var count: Int
+        package var commit: LogIndex
 
-        public init(
+        package init(
             term: Term, previous: EntryPosition, entriesTerm: Term, count: Int, commit: LogIndex
         ) {
             self.term = term
@@ -36,16 +36,16 @@ public enum Message: Hashable, Sendable {
     }
 
     /// Which durable entries a follower shares with the leader, or where their logs differ.
-    public struct AppendReply: Hashable, Sendable {
-        public var term: Term
+    @usableFromInline package struct AppendReply: Hashable, Sendable {
+        package var term: Term
         /// If accepted, the last entry that is durable here and known to match. If rejected, the
         /// append's `previous.index`, or its last entry if there was no room for it.
-        public var index: LogIndex
-        public var isRejected: Bool
+        package var index: LogIndex
+        package var isRejected: Bool
         /// If rejected, the last position where the logs may agree.
-        public var hint: EntryPosition
+        package var hint: EntryPosition
 
-        public init(term: Term, index: LogIndex, isRejected: Bool, hint: EntryPosition) {
+        package init(term: Term, index: LogIndex, isRejected: Bool, hint: EntryPosition) {
             self.term = term
             self.index = index
             self.isRejected = isRejected
@@ -54,41 +54,41 @@ public enum Message: Hashable, Sendable {
     }
 
     /// Asks whether the sender still leads, for ReadIndex (section 6.4).
-    public struct Heartbeat: Hashable, Sendable {
-        public var term: Term
-        public var commit: LogIndex
-        public var readSequence: UInt64
+    @usableFromInline package struct Heartbeat: Hashable, Sendable {
+        package var term: Term
+        package var commit: LogIndex
+        package var readSequence: UInt64
 
-        public init(term: Term, commit: LogIndex, readSequence: UInt64) {
+        package init(term: Term, commit: LogIndex, readSequence: UInt64) {
             self.term = term
             self.commit = commit
             self.readSequence = readSequence
         }
     }
 
-    public struct HeartbeatReply: Hashable, Sendable {
-        public var term: Term
-        public var readSequence: UInt64
+    @usableFromInline package struct HeartbeatReply: Hashable, Sendable {
+        package var term: Term
+        package var readSequence: UInt64
 
-        public init(term: Term, readSequence: UInt64) {
+        package init(term: Term, readSequence: UInt64) {
             self.term = term
             self.readSequence = readSequence
         }
     }
 
     /// RequestVote (section 3.4), or the pre-vote that comes before it (section 9.6).
-    public struct VoteRequest: Hashable, Sendable {
-        public var term: Term
-        public var last: EntryPosition
-        public var isPreVote: Bool
+    @usableFromInline package struct VoteRequest: Hashable, Sendable {
+        package var term: Term
+        package var last: EntryPosition
+        package var isPreVote: Bool
         /// The leader itself asked for this campaign, so a replica may vote even if it still hears
         /// the leader, and despite the leader's lease.
-        public var isTransfer: Bool
+        package var isTransfer: Bool
         /// An operator asked for this campaign. A replica may vote even if it still hears the
         /// leader, but not while the leader's lease binds it.
-        public var isForced: Bool
+        package var isForced: Bool
 
-        public init(
+        package init(
             term: Term, last: EntryPosition, isPreVote: Bool, isTransfer: Bool,
             isForced: Bool = false
         ) {
@@ -100,13 +100,13 @@ public enum Message: Hashable, Sendable {
         }
     }
 
-    public struct VoteReply: Hashable, Sendable {
+    @usableFromInline package struct VoteReply: Hashable, Sendable {
         /// If granted, the requested term. If refused, the voter's own.
-        public var term: Term
-        public var isPreVote: Bool
-        public var isGranted: Bool
+        package var term: Term
+        package var isPreVote: Bool
+        package var isGranted: Bool
 
-        public init(term: Term, isPreVote: Bool, isGranted: Bool) {
+        package init(term: Term, isPreVote: Bool, isGranted: Bool) {
             self.term = term
             self.isPreVote = isPreVote
             self.isGranted = isGranted
@@ -114,25 +114,25 @@ public enum Message: Hashable, Sendable {
     }
 
     /// Leadership transfer (section 3.10): campaign now.
-    public struct TimeoutNow: Hashable, Sendable {
-        public var term: Term
-        public init(term: Term) { self.term = term }
+    @usableFromInline package struct TimeoutNow: Hashable, Sendable {
+        package var term: Term
+        package init(term: Term) { self.term = term }
     }
 
     /// The sender led this term but no longer does, so the receiver needn't wait for its node to
     /// fail. If the receiver is the term's leader, the sender declines the leadership that it was
     /// handed.
-    public struct Resigned: Hashable, Sendable {
-        public var term: Term
-        public init(term: Term) { self.term = term }
+    @usableFromInline package struct Resigned: Hashable, Sendable {
+        package var term: Term
+        package init(term: Term) { self.term = term }
     }
 
     /// According to the log up to `committed`, the receiver is no longer a member and can be
     /// deleted.
-    public struct Removed: Hashable, Sendable {
-        public var term: Term
-        public var committed: EntryPosition
-        public init(term: Term, committed: EntryPosition) {
+    @usableFromInline package struct Removed: Hashable, Sendable {
+        package var term: Term
+        package var committed: EntryPosition
+        package init(term: Term, committed: EntryPosition) {
             self.term = term
             self.committed = committed
         }
@@ -142,21 +142,21 @@ public enum Message: Hashable, Sendable {
     /// receiver needs. The data is fetched outside the core. Once it is durable, the receiver
     /// answers as it does to an append. Until then, or if it needs no snapshot, it answers with
     /// what it has.
-    public struct Snapshot: Hashable, Sendable {
-        public var term: Term
+    @usableFromInline package struct Snapshot: Hashable, Sendable {
+        package var term: Term
         /// The last entry that the snapshot covers; it is committed.
-        public var position: EntryPosition
+        package var position: EntryPosition
         /// The configuration in effect at `position`.
-        public var configuration: Raft.Configuration
+        package var configuration: Raft.Configuration
 
-        public init(term: Term, position: EntryPosition, configuration: Raft.Configuration) {
+        package init(term: Term, position: EntryPosition, configuration: Raft.Configuration) {
             self.term = term
             self.position = position
             self.configuration = configuration
         }
     }
 
-    public var term: Term {
+    package var term: Term {
         switch self {
         case .append(let m): m.term
         case .appendReply(let m): m.term
@@ -175,7 +175,7 @@ public enum Message: Hashable, Sendable {
     /// crash. Such a message may be sent only when all that the core has changed so far is durable.
     /// This is the core's only durability rule. All other messages may be sent at once, even an
     /// `append` while the leader's own write is still in flight (section 10.2.1).
-    public var mustWaitForDurability: Bool {
+    package var mustWaitForDurability: Bool {
         switch self {
         case .appendReply: true
         case .vote(let m): !m.isPreVote

@@ -6,7 +6,7 @@
 /// the promise expires, the receiver doesn't vote against leaders on the sender's node. The echo of
 /// a beat tells the sender that it arrived. The sender counts from when it sent the beat, so it
 /// never relies on a promise for longer than the other side keeps it.
-public struct PeerLease: Sendable {
+package struct PeerLease: Sendable {
     /// How many of the latest beats an echo can still confirm.
     private static var rememberedBeats: UInt64 { 16 }
 
@@ -18,29 +18,29 @@ public struct PeerLease: Sendable {
     private var sentAt = InlineArray<16, Instant>(repeating: .zero)
 
     /// Until then, on this node's clock, the other node doesn't vote against leaders on this node.
-    public private(set) var supportedUntil: Instant = .zero
+    package private(set) var supportedUntil: Instant = .zero
     /// Until then, this node doesn't vote against leaders on the other node.
-    public private(set) var promisedUntil: Instant = .zero
+    package private(set) var promisedUntil: Instant = .zero
 
-    public init() {}
+    package init() {}
 
     /// Returns the number of the next beat, which the caller sends now. `echo` is the number of the
     /// last beat received, or 0.
-    public mutating func beat(now: Instant) -> (number: UInt64, echo: UInt64) {
+    package mutating func beat(now: Instant) -> (number: UInt64, echo: UInt64) {
         sent += 1
         sentAt[Int(sent % PeerLease.rememberedBeats)] = now
         return (sent, received)
     }
 
     /// A beat arrived. It binds this node for `promise`.
-    public mutating func receive(_ number: UInt64, promising promise: Nanoseconds, now: Instant) {
+    package mutating func receive(_ number: UInt64, promising promise: Nanoseconds, now: Instant) {
         received = number
         if promise > .zero { promisedUntil = now + promise }
     }
 
     /// The other node has received beat `echo`. It supports this node for `duration`, counted from
     /// when that beat was sent.
-    public mutating func confirm(_ echo: UInt64, for duration: Nanoseconds) {
+    package mutating func confirm(_ echo: UInt64, for duration: Nanoseconds) {
         guard echo > 0, echo <= sent, sent - echo < PeerLease.rememberedBeats else { return }
         let start = sentAt[Int(echo % PeerLease.rememberedBeats)]
         supportedUntil = max(supportedUntil, start + duration)
@@ -54,10 +54,10 @@ public struct PeerLease: Sendable {
     }
 
     /// There is a new connection, and no beat has arrived on it yet.
-    public mutating func connected() { received = 0 }
+    package mutating func connected() { received = 0 }
 
     /// This node's own promise still binds it, but the other node's promise no longer counts.
-    public mutating func disconnected() { supportedUntil = .zero }
+    package mutating func disconnected() { supportedUntil = .zero }
 
     // MARK: For a search over all states
 

@@ -1,7 +1,7 @@
 /// What a leader knows about one member's log, like `tracker.Progress` in etcd (Raft dissertation,
 /// section 3.5). It also counts the bytes in flight, for flow control.
-public struct Progress: Sendable {
-    public enum State: UInt8, Sendable {
+@usableFromInline package struct Progress: Sendable {
+    package enum State: UInt8, Sendable {
         /// The leader doesn't know yet where the logs agree. It sends one append at a time until an
         /// answer shows it.
         case probe
@@ -15,10 +15,10 @@ public struct Progress: Sendable {
     }
 
     /// The last entry that the member is known to hold durably.
-    public internal(set) var match: LogIndex = .zero
+    package internal(set) var match: LogIndex = .zero
     /// The next entry to send.
-    public internal(set) var next: LogIndex
-    public internal(set) var state: State
+    package internal(set) var next: LogIndex
+    package internal(set) var state: State
     /// A probe or a snapshot offer hasn't been answered yet.
     var isProbeInFlight = false
     /// The member has answered since the leader last looked for silent followers.

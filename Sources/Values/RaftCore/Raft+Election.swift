@@ -16,7 +16,7 @@ extension Raft {
     /// the leader again, this replica campaigns after `delay` and a random part of the election
     /// spread. Its node's promise to the leader still holds, so it neither votes nor campaigns
     /// until `promisedUntil`.
-    public mutating func leaderSuspected(
+    package mutating func leaderSuspected(
         now: Instant, after delay: Nanoseconds = .zero, promisedUntil: Instant = .zero
     ) {
         guard role != .leader, following.isLeaderSupported else { return }
@@ -29,7 +29,7 @@ extension Raft {
     /// calls `holdVotes` with what its node has promised that leader.
     ///
     /// Changes nothing; `mutating` only keeps the compiler from copying the whole replica.
-    public mutating func mayLeaveLeader(because message: Message) -> Bool {
+    package mutating func mayLeaveLeader(because message: Message) -> Bool {
         guard message.term > term, following.isLeaderSupported else { return false }
         // Other candidates are refused while there is a leader. A candidate that the leader told to
         // campaign may get the vote despite the promise.
@@ -38,13 +38,13 @@ extension Raft {
     }
 
     /// This node has promised its leader not to vote against it until then.
-    public mutating func holdVotes(until promise: Instant) {
+    package mutating func holdVotes(until promise: Instant) {
         votesHeldUntil = max(votesHeldUntil, promise)
     }
 
     /// Check-quorum (section 6.2): a leader that can't hear a majority of the voters resigns.
     /// `alive` needn't include this node.
-    public mutating func checkQuorum(
+    package mutating func checkQuorum(
         alive: MemberSet, now: Instant, effects: inout RaftEffects
     ) {
         guard role == .leader else { return }
@@ -54,7 +54,7 @@ extension Raft {
     }
 
     /// Gives up leadership or a campaign at once, because this node can no longer serve.
-    public mutating func stepDown(now: Instant, effects: inout RaftEffects) {
+    package mutating func stepDown(now: Instant, effects: inout RaftEffects) {
         switch role {
         case .leader: resign(now: now, effects: &effects)
         case .candidate, .preCandidate:
@@ -68,7 +68,7 @@ extension Raft {
     /// first. Any other replica campaigns, even if it has a leader. False if it can't lead.
     ///
     /// If this node's promise to a leader still holds, it campaigns when that expires.
-    public mutating func forceElection(now: Instant, effects: inout RaftEffects) -> Bool {
+    package mutating func forceElection(now: Instant, effects: inout RaftEffects) -> Bool {
         guard canStand else { return false }
         if role == .leader {
             resign(now: now, effects: &effects)
@@ -306,7 +306,7 @@ extension Raft {
     ///
     /// False if this replica doesn't lead, or if `target` isn't another member that can lead,
     /// doesn't answer, is far behind or has just declined. Otherwise writes would wait for nothing.
-    public mutating func transfer(
+    package mutating func transfer(
         to target: NodeID, now: Instant, effects: inout RaftEffects
     ) -> Bool {
         guard role == .leader, target != node,
@@ -318,7 +318,7 @@ extension Raft {
 
     /// Leader: whether another member can lead, answers, isn't far behind, and hasn't just
     /// declined.
-    public func isReadyToLead(_ position: Int, now: Instant) -> Bool {
+    package func isReadyToLead(_ position: Int, now: Instant) -> Bool {
         membership.canLead(position) && leadership.progress[position].state == .replicate
             && leadership.progress[position].isFollowing
             && now >= leadership.progress[position].declinedUntil
@@ -400,7 +400,7 @@ extension Raft {
 
     /// Follower: declines the leadership that the leader hands over, because its owner knows that
     /// it can't lead now.
-    public mutating func declineTransfer(
+    package mutating func declineTransfer(
         _ m: Message.TimeoutNow, from sender: Replica, effects: inout RaftEffects
     ) {
         guard m.term == term, role == .follower, sender.node == leader else { return }

@@ -10,7 +10,7 @@
 /// decides when the leader appends each of them.
 extension Raft {
     /// Why a change can't begin now.
-    public enum ChangeRefusal: Error, Hashable, Sendable {
+    package enum ChangeRefusal: Error, Hashable, Sendable {
         case notLeader
         /// Another change is in progress and doesn't give way, or the leader is too new or is
         /// handing over: try again.
@@ -19,14 +19,14 @@ extension Raft {
     }
 
     /// Whether the current configuration is committed.
-    public var isMembershipCommitted: Bool {
+    package var isMembershipCommitted: Bool {
         configurations[configurations.count - 1].index <= commitIndex
     }
 
     /// Begins a change and returns the position of its first entry, which identifies it. This
     /// leader or the next one takes all further steps. The change is over when it is the one in
     /// `Membership.finished` of a committed configuration.
-    public mutating func propose(
+    package mutating func propose(
         _ change: MembershipChange, now: Instant, effects: inout RaftEffects
     ) throws(ChangeRefusal) -> EntryPosition {
         guard role == .leader else { throw .notLeader }
@@ -45,7 +45,7 @@ extension Raft {
     /// Begins to replace a member whose replica is lost, and returns the position that identifies
     /// the change. If the member was a voter, its new replica is a learner in
     /// `Membership.returning`.
-    public mutating func replace(
+    package mutating func replace(
         _ member: Replica, now: Instant, effects: inout RaftEffects
     ) throws(ChangeRefusal) -> EntryPosition {
         guard role == .leader else { throw .notLeader }
@@ -203,7 +203,7 @@ extension Raft {
 
     /// Gives up a change on request, while it waits for new members. The group returns to its
     /// earlier members. False if the change isn't at that step, or if this replica doesn't lead.
-    public mutating func giveUp(_ change: EntryPosition, effects: inout RaftEffects) -> Bool {
+    package mutating func giveUp(_ change: EntryPosition, effects: inout RaftEffects) -> Bool {
         guard role == .leader, membership.isStaging, membership.goal?.change == change,
             !membership.onlyReturnsVotes, isMembershipCommitted
         else { return false }
@@ -258,7 +258,7 @@ extension Raft {
 
     /// Handles an inquiry from a replica that can't find its leader. A removed replica is told so.
     /// If this replica leads, it probes the sender, which thereby learns who leads.
-    public mutating func onInquiry(from sender: Replica, effects: inout RaftEffects) {
+    package mutating func onInquiry(from sender: Replica, effects: inout RaftEffects) {
         guard !isRemoved, !notifyIfRemoved(sender, effects: &effects), role == .leader,
             membership.position(of: sender) != nil
         else { return }
@@ -267,7 +267,7 @@ extension Raft {
 
     /// Handles the notice that another replica may have lost data. Returns whether that replica is
     /// a member. If it is known to be removed, it is told so.
-    public mutating func onDamaged(_ sender: Replica, effects: inout RaftEffects) -> Bool {
+    package mutating func onDamaged(_ sender: Replica, effects: inout RaftEffects) -> Bool {
         guard !isRemoved, !notifyIfRemoved(sender, effects: &effects) else { return false }
         return membership.position(of: sender) != nil
     }

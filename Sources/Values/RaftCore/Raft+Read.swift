@@ -5,14 +5,14 @@
 /// true, the leader may skip that round.
 extension Raft {
     /// A read waits until `sequence` is confirmed, and then until `index` is applied.
-    public struct ReadTicket: Hashable, Sendable {
-        public var sequence: UInt64
-        public var index: LogIndex
+    package struct ReadTicket: Hashable, Sendable {
+        package var sequence: UInt64
+        package var index: LogIndex
     }
 
     /// A ticket for all reads that begin now; nil unless `canRead`. The next `flush` asks the
     /// followers. All tickets that are waiting then share one round.
-    public mutating func requestRead() -> ReadTicket? {
+    package mutating func requestRead() -> ReadTicket? {
         guard canRead else { return nil }
         leadership.requestedRead = leadership.sentRead + 1
         return ReadTicket(sequence: leadership.requestedRead, index: commitIndex)
@@ -98,7 +98,7 @@ extension Raft {
     ///   which leader it supports.
     ///
     /// Changes nothing; `mutating` only keeps the compiler from copying the whole replica.
-    public mutating func holdsLease(now: Instant, _ supportedUntil: (NodeID) -> Instant) -> Bool {
+    package mutating func holdsLease(now: Instant, _ supportedUntil: (NodeID) -> Instant) -> Bool {
         guard canRead, !isTransferring, !leadership.isLeaseRevoked else { return false }
         let until = membership.quorumValue { position in
             if position == selfPosition { return .max }

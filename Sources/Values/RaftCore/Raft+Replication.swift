@@ -9,7 +9,7 @@ extension Raft {
 
     /// Adds `count` new entries to the leader's log and returns the first one's index; nil if this
     /// replica may not propose. The owner writes their bytes; `flush` sends them.
-    public mutating func propose(count: Int) -> LogIndex? {
+    package mutating func propose(count: Int) -> LogIndex? {
         guard role == .leader, !isTransferring, count > 0 else { return nil }
         let first = log.lastIndex.next
         log.append(count: count, term: term)
@@ -20,7 +20,7 @@ extension Raft {
     ///
     /// The owner doesn't report writes that were truncated since, even if the new entries have the
     /// same index and term.
-    public mutating func persisted(
+    package mutating func persisted(
         upTo index: LogIndex, now: Instant, effects: inout RaftEffects
     ) {
         precondition(index <= log.lastIndex, "durable beyond the log")
@@ -113,7 +113,7 @@ extension Raft {
     /// were sent.
     ///
     /// Changes nothing; `mutating` only keeps the compiler from copying the whole replica.
-    public mutating func wantedEntries(by position: Int) -> (first: LogIndex, most: Int)? {
+    package mutating func wantedEntries(by position: Int) -> (first: LogIndex, most: Int)? {
         guard hasUnsentEntries(for: position) else { return nil }
         let next = leadership.progress[position].next
         let window =
@@ -161,7 +161,7 @@ extension Raft {
     }
 
     /// Sends the first `count` of the wanted entries, which take `byteCount` bytes.
-    public mutating func sendEntries(
+    package mutating func sendEntries(
         to position: Int, count: Int, byteCount: Int, effects: inout RaftEffects
     ) {
         guard let wanted = wantedEntries(by: position), (1...wanted.most).contains(count) else {
@@ -176,7 +176,7 @@ extension Raft {
     /// entry, and the heartbeat that confirms waiting reads. Then it sets the timers.
     ///
     /// Called once a turn, after all its events and after `sendEntries`.
-    public mutating func flush(now: Instant, effects: inout RaftEffects) {
+    package mutating func flush(now: Instant, effects: inout RaftEffects) {
         guard role == .leader else { return }
         if membership.isStaging { advanceStaging(now: now, effects: &effects) }
         var isCommitPending = false
@@ -299,7 +299,7 @@ extension Raft {
 
     /// There is a new connection to the member's node. What was in flight on the old one is lost,
     /// and the member must be told again who leads.
-    public mutating func peerConnected(_ peer: NodeID) {
+    package mutating func peerConnected(_ peer: NodeID) {
         guard role == .leader, let position = membership.position(of: peer),
             position != selfPosition
         else { return }
@@ -309,7 +309,7 @@ extension Raft {
         repeatReadRound()
     }
 
-    public mutating func peerDisconnected(_ peer: NodeID) {
+    package mutating func peerDisconnected(_ peer: NodeID) {
         guard role == .leader, let position = membership.position(of: peer),
             position != selfPosition
         else { return }
@@ -323,7 +323,7 @@ extension Raft {
     /// Whether the log already holds everything in an append. An owner whose write queue is full
     /// may decline only appends with new entries. If it ignored any other append, this replica
     /// might never learn the commit index, because the leader sends it only once.
-    public func holdsEntries(of m: Message.Append) -> Bool {
+    package func holdsEntries(of m: Message.Append) -> Bool {
         // What is compacted away is committed, so a leader's log holds the same.
         let compacted = max(m.previous.index, log.base.index) - m.previous.index
         guard compacted > 0 || log.term(at: m.previous.index) == m.previous.term else {
@@ -432,14 +432,14 @@ extension Raft {
 
     /// Whether a message that waited for the disk may still be sent. A leader counts an answer to
     /// an append as support for its lease, so none is sent once this replica no longer supports it.
-    public func isStillTrue(_ message: Message) -> Bool {
+    package func isStillTrue(_ message: Message) -> Bool {
         guard case .appendReply(let reply) = message else { return true }
         return following.isLeaderSupported && reply.term == term
     }
 
     /// There was no room for an append from `sender`, but now there is. Asks the leader to continue
     /// from the end of this log, so that it needn't wait for a timeout.
-    public func declined(_ m: Message.Append, by sender: Replica, effects: inout RaftEffects) {
+    package func declined(_ m: Message.Append, by sender: Replica, effects: inout RaftEffects) {
         guard role == .follower, !isRemoved, m.term == term, leader == sender.node,
             following.isLeaderSupported, !holdsEntries(of: m)
         else { return }

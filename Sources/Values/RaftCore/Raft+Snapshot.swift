@@ -8,7 +8,7 @@ extension Raft {
     // MARK: Compaction
 
     /// The configuration in effect at `index`, which must be from the log's base to its end.
-    public func configuration(at index: LogIndex) -> Configuration {
+    package func configuration(at index: LogIndex) -> Configuration {
         precondition(index >= log.base.index && index <= log.lastIndex, "no such entry")
         let known =
             configurations.last { $0.index <= index }
@@ -32,7 +32,7 @@ extension Raft {
     /// witness needs no data). Followers that need them will be offered the snapshot.
     ///
     /// Traps if the snapshot isn't committed. The owner has applied everything up to `snapshot`.
-    public mutating func compact(upTo index: LogIndex, snapshot position: EntryPosition) {
+    package mutating func compact(upTo index: LogIndex, snapshot position: EntryPosition) {
         precondition(index <= position.index && position.index <= commitIndex, "not committed yet")
         precondition(
             log.term(at: position.index) == position.term, "the snapshot isn't from this log")
@@ -61,7 +61,7 @@ extension Raft {
 
     /// Raises the commit index after a restart, because the owner had already applied the entry at
     /// `index`. False if the log after the newest snapshot doesn't hold that entry.
-    public mutating func hadCommitted(_ index: LogIndex, effects: inout RaftEffects) -> Bool {
+    package mutating func hadCommitted(_ index: LogIndex, effects: inout RaftEffects) -> Bool {
         guard index > snapshot.index, index <= log.lastIndex else { return false }
         follow(commit: index, &effects)
         return true
@@ -79,7 +79,7 @@ extension Raft {
 
     /// The member is making progress with the snapshot that it was offered, so new members get more
     /// time to catch up.
-    public mutating func snapshotMoves(to node: NodeID, now: Instant) {
+    package mutating func snapshotMoves(to node: NodeID, now: Instant) {
         guard role == .leader, leadership.stagingDeadline != .never,
             let position = membership.position(of: node),
             leadership.progress[position].state == .snapshot
@@ -120,7 +120,7 @@ extension Raft {
     }
 
     /// What `install` did.
-    public enum Installation: Hashable, Sendable {
+    package enum Installation: Hashable, Sendable {
         /// The snapshot is older than what this replica has committed, or is no longer needed.
         case refused
         /// The log holds the snapshot's last entry and is kept. It may be compacted up to there.
@@ -137,7 +137,7 @@ extension Raft {
     /// The snapshot is valid even if its sender no longer leads. Its last entry is committed, so
     /// every later leader has it, and entries of this log that conflict with it can't be committed
     /// (section 5.2).
-    public mutating func install(
+    package mutating func install(
         _ position: EntryPosition, _ configuration: Configuration, now: Instant,
         effects: inout RaftEffects
     ) -> Installation {

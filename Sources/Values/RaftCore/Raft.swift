@@ -9,44 +9,46 @@
 /// One addition to the dissertation: a follower runs no election timer while its leader's node is
 /// known to be alive (`isLeaderSupported`). The owner watches the nodes and calls
 /// `leaderSuspected`.
-public struct Raft: Sendable {
-    public enum Role: UInt8, Sendable { case follower, preCandidate, candidate, leader }
+@usableFromInline package struct Raft: Sendable {
+    @usableFromInline package enum Role: UInt8, Sendable {
+        case follower, preCandidate, candidate, leader
+    }
 
-    public struct Options: Sendable {
+    package struct Options: Sendable {
         /// How long a campaign, a transfer or an unanswered message may take.
-        public var electionTimeout = Nanoseconds.milliseconds(750)
+        package var electionTimeout = Nanoseconds.milliseconds(750)
         /// The time over which campaigns are spread at random.
-        public var electionSpread = Nanoseconds.milliseconds(300)
+        package var electionSpread = Nanoseconds.milliseconds(300)
         /// How long a leader may wait for a new entry to carry the commit index.
-        public var commitDelay = Nanoseconds.milliseconds(1)
+        package var commitDelay = Nanoseconds.milliseconds(1)
         /// Limits for what is in flight to one follower. One append may exceed the limit in bytes.
-        public var appendWindowEntries = 16_384
-        public var appendWindowBytes = 8 << 20
+        package var appendWindowEntries = 16_384
+        package var appendWindowBytes = 8 << 20
         /// How long new members may take to catch up, before the change is given up.
-        public var catchUpTimeout = Nanoseconds.seconds(60)
+        package var catchUpTimeout = Nanoseconds.seconds(60)
         /// Creates the default options.
-        public init() {}
+        package init() {}
     }
 
     /// Options that many replicas share, to save memory.
-    public final class SharedOptions: Sendable {
+    package final class SharedOptions: Sendable {
         let value: Options
-        public init(_ value: Options) { self.value = value }
+        package init(_ value: Options) { self.value = value }
     }
 
     /// The members of a group from the log entry at `index` on; index 0 is before the first entry.
-    public struct Configuration: Hashable, Sendable {
-        public var index: LogIndex
-        public var membership: Membership
-        public init(index: LogIndex, membership: Membership) {
+    package struct Configuration: Hashable, Sendable {
+        package var index: LogIndex
+        package var membership: Membership
+        package init(index: LogIndex, membership: Membership) {
             self.index = index
             self.membership = membership
         }
     }
 
     /// This replica. It may not be a member yet, or no longer be one.
-    public let replica: Replica
-    public var node: NodeID { replica.node }
+    package let replica: Replica
+    package var node: NodeID { replica.node }
     private let sharedOptions: SharedOptions
     var options: Options { sharedOptions.value }
 
@@ -55,16 +57,16 @@ public struct Raft: Sendable {
 
     /// From 1 to 10: with a lower priority this replica waits longer before it campaigns, so that
     /// others win. With 0 it campaigns only if it is told to, or if nobody else can win.
-    public var priority: UInt8 = 10
+    package var priority: UInt8 = 10
     /// Others should lead if they can: this replica campaigns as late as if its priority were 3
     /// lower.
-    public var isReluctant = false
+    package var isReluctant = false
     /// This replica was added as a witness, which votes but stores no data. The membership shows
     /// that only once this replica has the entry that added it.
-    public let isBornWitness: Bool
+    @usableFromInline package let isBornWitness: Bool
     /// This replica's removal is committed.
-    public internal(set) var isRemoved = false
-    public internal(set) var role: Role = .follower
+    package internal(set) var isRemoved = false
+    @usableFromInline package internal(set) var role: Role = .follower
     @usableFromInline var ownPosition: Int8
     /// This replica's index in `membership.members`; -1 while it isn't a member.
     @inlinable var selfPosition: Int {
@@ -81,22 +83,22 @@ public struct Raft: Sendable {
     /// it can.
     var isStandIn = false
     /// `.none` while unknown.
-    public internal(set) var leader: NodeID = .none
+    package internal(set) var leader: NodeID = .none
 
     /// The last committed configuration in the log and all later ones, ascending. A configuration
     /// takes effect as soon as it is in the log, committed or not (section 4.1).
-    public internal(set) var configurations: [Configuration]
+    package internal(set) var configurations: [Configuration]
     /// The members in the last of `configurations`.
-    public internal(set) var membership: Membership
+    @usableFromInline package internal(set) var membership: Membership
     /// Older configurations, from the one that was in effect at the log's base.
     var pastConfigurations: [Configuration] = []
     /// The end of the newest snapshot that others can be offered; never before the log's base.
-    public internal(set) var snapshot: EntryPosition
-    public internal(set) var hardState: HardState
-    public internal(set) var log: LogTerms
+    package internal(set) var snapshot: EntryPosition
+    @usableFromInline package internal(set) var hardState: HardState
+    package internal(set) var log: LogTerms
     /// The last entry that is durable here.
-    public internal(set) var durableIndex: LogIndex
-    public internal(set) var commitIndex: LogIndex
+    package internal(set) var durableIndex: LogIndex
+    @usableFromInline package internal(set) var commitIndex: LogIndex
     var leaderID = ReplicaID.initial
 
     /// For a leader's lease, this node has promised not to vote for anybody else until then.
@@ -116,7 +118,7 @@ public struct Raft: Sendable {
     /// - `snapshot`: the end of the newest durable snapshot, if it isn't the log's base.
     /// - `isWitness`: the replica was added as a witness.
     /// - `votesHeldUntil`: before it restarted, this node may have promised not to vote until then.
-    public init(
+    package init(
         replica: Replica, configurations: [Configuration], hardState: HardState, log: LogTerms,
         snapshot: EntryPosition? = nil, options: SharedOptions, seed: UInt64,
         isWitness: Bool = false, votesHeldUntil: Instant = .zero, now: Instant
@@ -149,7 +151,7 @@ public struct Raft: Sendable {
     }
 
     /// Creates a replica that doesn't share its options with other replicas.
-    public init(
+    package init(
         replica: Replica, configurations: [Configuration], hardState: HardState, log: LogTerms,
         snapshot: EntryPosition? = nil, options: Options, seed: UInt64, isWitness: Bool = false,
         votesHeldUntil: Instant = .zero, now: Instant
@@ -161,10 +163,10 @@ public struct Raft: Sendable {
     }
 
     /// This replica's kind; nil if it isn't a member.
-    public var kind: MemberKind? {
+    package var kind: MemberKind? {
         selfPosition < 0 ? nil : membership.kind(of: selfPosition)
     }
-    @inlinable public var isWitness: Bool {
+    @inlinable package var isWitness: Bool {
         isBornWitness || membership.witnesses.contains(selfPosition)
     }
 
@@ -173,14 +175,14 @@ public struct Raft: Sendable {
         membership.canLead(selfPosition) && membership.voters.count == 1 && !membership.isJoint
     }
 
-    @inlinable public var term: Term { hardState.term }
-    @inlinable public var isLeader: Bool { role == .leader }
-    @inlinable public var isTransferring: Bool { leadership.isTransferring }
+    @inlinable package var term: Term { hardState.term }
+    @inlinable package var isLeader: Bool { role == .leader }
+    @inlinable package var isTransferring: Bool { leadership.isTransferring }
     /// Whether `requestRead` returns a ticket: the leader has committed an entry of its term
     /// (section 6.4).
-    @inlinable public var canRead: Bool { isLeader && commitIndex >= leadership.termStartIndex }
+    @inlinable package var canRead: Bool { isLeader && commitIndex >= leadership.termStartIndex }
     /// Whether this node leads, and one of the entries up to `index` is of its term.
-    @inlinable public func hasOwnEntry(upTo index: LogIndex) -> Bool {
+    @inlinable package func hasOwnEntry(upTo index: LogIndex) -> Bool {
         isLeader && index >= leadership.termStartIndex
     }
 
@@ -191,7 +193,7 @@ public struct Raft: Sendable {
     }
 
     /// When `tick` is due; `.never` for an idle group.
-    @inlinable public var nextDeadline: Instant {
+    @inlinable package var nextDeadline: Instant {
         min(electionDeadline, leadership.nextDeadline)
     }
 
@@ -238,14 +240,14 @@ public struct Raft: Sendable {
 
     /// Restarts the wait for a leader. Call it when the replica has just received its group's first
     /// state.
-    public mutating func begin(now: Instant) {
+    package mutating func begin(now: Instant) {
         if role == .follower, leader.isNone {
             armElection(after: options.electionTimeout, now: now)
         }
     }
 
     /// Acts on deadlines that have passed.
-    public mutating func tick(now: Instant, effects: inout RaftEffects) {
+    package mutating func tick(now: Instant, effects: inout RaftEffects) {
         if now >= electionDeadline, role != .leader {
             guard canCampaign else {
                 effects.needsInquiry = true
@@ -281,7 +283,7 @@ public struct Raft: Sendable {
     /// Requests are answered even if the sender isn't a member, because this replica's own
     /// configuration may be outdated (section 4.1). Replies count only from replicas that are
     /// members.
-    public mutating func step(
+    package mutating func step(
         from sender: Replica, _ message: Message,
         memberships: [(offset: Int, membership: Membership)] = [], now: Instant,
         effects: inout RaftEffects

@@ -95,14 +95,14 @@ struct Leadership: Sendable {
 extension Raft {
     /// Follower: it has heard from the leader in this term and the leader's node is alive, so this
     /// replica neither campaigns nor votes against it (section 4.2.3).
-    @inlinable public var isLeaderSupported: Bool { following.isLeaderSupported }
+    @inlinable package var isLeaderSupported: Bool { following.isLeaderSupported }
     /// Leader: one for each member, in the membership's order. Otherwise empty.
-    @inlinable public var progress: [Progress] { leadership.progress }
+    @inlinable package var progress: [Progress] { leadership.progress }
     /// Leader: the first entry of its own term.
-    @inlinable public var termStartIndex: LogIndex { leadership.termStartIndex }
+    @inlinable package var termStartIndex: LogIndex { leadership.termStartIndex }
     /// Leader: reads with tickets up to this sequence are confirmed.
-    @inlinable public var confirmedReads: UInt64 { leadership.confirmedReads }
+    @inlinable package var confirmedReads: UInt64 { leadership.confirmedReads }
     package var requestedRead: UInt64 { leadership.requestedRead }
     /// Leader: the member that it hands leadership to; `.none` if there is none.
-    @inlinable public var transferTarget: NodeID { leadership.transferTarget }
+    @inlinable package var transferTarget: NodeID { leadership.transferTarget }
 }

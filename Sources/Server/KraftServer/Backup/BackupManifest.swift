@@ -6,55 +6,55 @@ import KraftMultiRaft
 ///
 /// A JSON object whose first member is `checksum`: the XXH3 of all bytes after that member's comma,
 /// as 16 hexadecimal digits. It lets a reader verify every byte.
-public struct BackupManifest: Codable, Equatable, Sendable {
-    public static let fileName = "manifest.json"
-    public static let currentVersion = 1
+package struct BackupManifest: Codable, Equatable, Sendable {
+    package static let fileName = "manifest.json"
+    package static let currentVersion = 1
     /// Large enough for any number of groups in a backup.
-    public static let sizeLimitBytes = 64 << 20
+    package static let sizeLimitBytes = 64 << 20
 
-    public var version = BackupManifest.currentVersion
-    public var clusterID: String
+    package var version = BackupManifest.currentVersion
+    package var clusterID: String
     /// The backup includes everything that was acknowledged before this time.
-    public var begunUnixMilliseconds: Int64
-    public var endedUnixMilliseconds: Int64
+    package var begunUnixMilliseconds: Int64
+    package var endedUnixMilliseconds: Int64
     /// How keys are mapped to groups. A cluster with another router would look for keys in the
     /// wrong groups.
-    public var router: String
+    package var router: String
     /// All groups of the routing. The backup may hold only some of them.
-    public var routedGroups: [String]
-    public var groups: [Item]
+    package var routedGroups: [String]
+    package var groups: [Item]
     /// The keyspace that the groups belong to; nil for the key-value store.
-    public var keyspace: String?
+    package var keyspace: String?
     /// The other keyspaces that were backed up at the same moment. Each is in a subfolder that has
     /// the keyspace's name.
-    public var companions: [String]?
+    package var companions: [String]?
     /// The checksum of the file of tokens. Nil if the backup has none.
     package var tokensChecksum: String?
 
     /// One group's file.
-    public struct Item: Codable, Equatable, Sendable {
-        public var name: String
-        public var file: String
+    package struct Item: Codable, Equatable, Sendable {
+        package var name: String
+        package var file: String
         /// The group's id, as 16 hexadecimal digits like `checksum`.
-        public var id: String
+        package var id: String
         /// Distinguishes groups that had the same name one after another.
-        public var incarnation: UInt64
+        package var incarnation: UInt64
         /// The version of the group's key ranges; 0 if the file doesn't say.
-        public var epoch: UInt64
+        package var epoch: UInt64
         /// The index of the last log entry that the file's state includes. `term` is that entry's
         /// term.
-        public var index: UInt64
-        public var term: UInt64
-        public var bytes: UInt64
+        package var index: UInt64
+        package var term: UInt64
+        package var bytes: UInt64
         /// XXH3 of the whole file.
-        public var checksum: String
+        package var checksum: String
 
         enum CodingKeys: String, CodingKey {
             case name, file, id, incarnation, epoch, index, term, bytes, checksum
         }
 
         /// Creates the item from what a check of the file has found.
-        public init(_ facts: BackupFacts) {
+        package init(_ facts: BackupFacts) {
             name = facts.owner.name.string
             file = Item.fileName(of: facts.owner.name.string)
             id = facts.name.group.description
@@ -66,7 +66,9 @@ public struct BackupManifest: Codable, Equatable, Sendable {
             checksum = facts.checksum.hexDigits
         }
 
-        public static func fileName(of group: String) -> String { BackupFolder.fileName(of: group) }
+        package static func fileName(of group: String) -> String {
+            BackupFolder.fileName(of: group)
+        }
     }
 
     enum CodingKeys: String, CodingKey {
@@ -80,7 +82,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         case tokensChecksum = "tokens_checksum"
     }
 
-    public init(
+    package init(
         clusterID: String, begunUnixMilliseconds: Int64, endedUnixMilliseconds: Int64,
         router: String, routedGroups: [String], groups: [Item]
     ) {
@@ -101,7 +103,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     }
 
     /// Returns the bytes of the file, with its checksum.
-    public func encoded() throws -> [UInt8] {
+    package func encoded() throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         let body = Array(try encoder.encode(self)).dropFirst() + [UInt8(ascii: "\n")]
@@ -112,7 +114,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     /// Decodes and verifies the bytes of a manifest file.
     ///
     /// - Throws: `storage` if the bytes weren't written by `encoded`, or come from a later version.
-    public init(_ bytes: [UInt8]) throws(KraftError) {
+    package init(_ bytes: [UInt8]) throws(KraftError) {
         let head = BackupManifest.prefix.count
         let rest = head + BackupManifest.digitCount + BackupManifest.separator.count
         guard bytes.count > rest, bytes.starts(with: BackupManifest.prefix) else {

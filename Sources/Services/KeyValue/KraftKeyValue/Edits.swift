@@ -233,7 +233,7 @@ struct EditView {
 // MARK: Replies
 
 /// The reply to one edit.
-public enum EditReply: Equatable {
+package enum EditReply: Equatable {
     /// The edit took effect.
     case done
     /// The condition isn't met, or there was no value to delete or return.
@@ -253,7 +253,7 @@ public enum EditReply: Equatable {
     case omitted
 
     /// Reads the next part of a reply.
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         switch try reader.read(UInt8.self) {
         case 0: self = .none
         case 1: self = .done
@@ -268,7 +268,7 @@ public enum EditReply: Equatable {
     }
 
     /// Writes one byte that names the case, and then the case's value.
-    public func write(to writer: inout ByteWriter) {
+    package func write(to writer: inout ByteWriter) {
         switch self {
         case .none: writer.write(UInt8(0))
         case .done: writer.write(UInt8(1))
@@ -286,7 +286,7 @@ public enum EditReply: Equatable {
         }
     }
 
-    public static func == (left: EditReply, right: EditReply) -> Bool {
+    package static func == (left: EditReply, right: EditReply) -> Bool {
         switch (left, right) {
         case (.done, .done), (.none, .none), (.notANumber, .notANumber), (.overflow, .overflow),
             (.tooLarge, .tooLarge), (.omitted, .omitted):

@@ -3,7 +3,7 @@
 ///
 /// `Plan` draws when each fault happens, and `FaultInjector` defines what it does. The order of the
 /// cases matters: the categories below are ranges of raw values.
-public enum Fault: Int, CaseIterable, Sendable {
+package enum Fault: Int, CaseIterable, Sendable {
     // MARK: Nodes
 
     /// A node loses power.
@@ -181,7 +181,7 @@ public enum Fault: Int, CaseIterable, Sendable {
     var isOfUpgrades: Bool { rawValue >= Fault.oldProgram.rawValue }
     /// Whether the fault can be injected into a keyspace, whose groups split and merge. Groups with
     /// changing members can't be split, and nobody replaces a part of a keyspace.
-    public var isOfKeyspaces: Bool {
+    package var isOfKeyspaces: Bool {
         switch self {
         case .groupAnew, .memberChange, .memberSwap, .newMembers, .twoAdmins, .removeAndReturn,
             .learnerPromoted, .crashInChange:

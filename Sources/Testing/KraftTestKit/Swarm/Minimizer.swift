@@ -4,20 +4,20 @@
 /// Removes faults by delta debugging (Zeller and Hildebrandt, 2002: halves, then quarters, and so
 /// on, and their complements). Then it reduces knobs, clients, groups and time, and repeats
 /// everything until nothing more can be removed.
-public struct Minimizer {
+package struct Minimizer {
     /// Runs a plan and returns its violation; nil if it breaks nothing or that couldn't be
     /// determined.
-    public typealias Judge = (Plan) -> Violation?
+    package typealias Judge = (Plan) -> Violation?
 
     private let judge: Judge
     private let runLimit: Int
     private let progress: (String) -> Void
     /// How many simulations have been run so far.
-    public private(set) var runs = 0
+    package private(set) var runs = 0
 
     /// At most `runLimit` plans are run.
     /// `progress` is called for each smaller plan that fails in the same way.
-    public init(
+    package init(
         runLimit: Int = 400, progress: @escaping (String) -> Void = { _ in },
         judge: @escaping Judge
     ) {
@@ -28,7 +28,7 @@ public struct Minimizer {
 
     /// Returns the smallest plan that it found and what that plan breaks; nil if `plan` breaks
     /// nothing.
-    public mutating func minimize(_ plan: Plan) -> (plan: Plan, violation: Violation)? {
+    package mutating func minimize(_ plan: Plan) -> (plan: Plan, violation: Violation)? {
         guard let violation = judge(plan) else { return nil }
         var best = (plan: plan, violation: violation)
         var before = ""

@@ -8,94 +8,94 @@ import RaftCore
 /// seeds are clusters of 5 nodes and 16 groups; the others have other sizes.
 ///
 /// `SwarmRun` executes a plan. Plain numbers for times are nanoseconds.
-public struct Plan: Sendable {
+package struct Plan: Sendable {
     /// The seed that determines the run's random choices.
-    public var seed: UInt64
+    package var seed: UInt64
     /// The number of nodes.
-    public var nodes = 5
+    package var nodes = 5
     /// The number of groups at the start.
-    public var groups = 16
+    package var groups = 16
     /// Of 1,000 groups, how many have only three voters.
-    public var smallGroupPermille = 0
+    package var smallGroupPermille = 0
     /// The settings of the simulation that runs the plan.
-    public var options = SimulationOptions()
+    package var options = SimulationOptions()
     /// The faults, in order of time.
-    public var faults: [PlannedFault] = []
+    package var faults: [PlannedFault] = []
     /// The longest duration of a fault, in nanoseconds.
-    public var repairTime: UInt64 = 2_000_000_000
+    package var repairTime: UInt64 = 2_000_000_000
     /// Of 1,000 starts, how many lose power during recovery.
-    public var bootCrashPermille = 0
+    package var bootCrashPermille = 0
     /// The only node whose durable data may be damaged ("decay").
-    public var decayingNode = NodeID(1)
+    package var decayingNode = NodeID(1)
     /// How long faults and load last before the calm phase, in which the cluster must recover.
-    public var duration = Nanoseconds.seconds(5)
+    package var duration = Nanoseconds.seconds(5)
     /// What the simulated clients send, and how fast.
-    public var load = Load()
+    package var load = Load()
     /// What was removed from the seed's original plan.
-    public internal(set) var cuts: [PlanCut] = []
+    package internal(set) var cuts: [PlanCut] = []
 
     /// One fault of a plan. Its target is drawn from the seed and its number, so that removing one
     /// fault doesn't change the others.
-    public struct PlannedFault: Sendable, Hashable {
+    package struct PlannedFault: Sendable, Hashable {
         /// Identifies the fault within its plan, and selects its random numbers.
-        public var number: Int
+        package var number: Int
         /// Nanoseconds since the start.
-        public var time: UInt64
+        package var time: UInt64
         /// The kind of fault.
-        public var fault: Fault
+        package var fault: Fault
     }
 
     /// What the simulated clients send, and how fast.
-    public struct Load: Sendable {
+    package struct Load: Sendable {
         /// How many clients send requests.
-        public var clients = 4
+        package var clients = 4
         /// Nanoseconds from an answer to the client's next request.
-        public var thinkTime: ClosedRange<UInt64> = 1_000_000...50_000_000
+        package var thinkTime: ClosedRange<UInt64> = 1_000_000...50_000_000
         /// How much longer a client waits after a refusal.
-        public var backOff: ClosedRange<UInt64> = 5_000_000...50_000_000
+        package var backOff: ClosedRange<UInt64> = 5_000_000...50_000_000
         /// Of 1,000 requests, how many are reads.
-        public var readPermille = 300
+        package var readPermille = 300
         /// Of 1,000 reads, how many use the lease, and how many may be somewhat stale.
-        public var leaseReadPermille = 0
+        package var leaseReadPermille = 0
         /// Of 1,000 reads, how many may be somewhat stale.
-        public var boundedReadPermille = 0
+        package var boundedReadPermille = 0
         /// How many writes a client may send at once. It waits for one of them.
-        public var burst = 1
+        package var burst = 1
         /// Of 1,000 writes, how many carry a large command.
-        public var bigPermille = 20
+        package var bigPermille = 20
         /// Of 1,000 writes, how many are routed with the group's true epoch (the version of its key
         /// ranges). About as many are routed with a wrong epoch, and must be refused.
-        public var routePermille = 30
+        package var routePermille = 30
         /// Of 1,000 requests, how many go to the first group.
-        public var hotPermille = 0
+        package var hotPermille = 0
         /// Of 1,000 writes, how many expire.
-        public var expiringPermille = 0
+        package var expiringPermille = 0
         /// The time to live of most expiring writes. The others live for a day, so they never
         /// expire here.
-        public var shortLifeMilliseconds: UInt64 = 300
+        package var shortLifeMilliseconds: UInt64 = 300
         /// Of 1,000 writes, how many carry a command that only the current program knows.
-        public var newPermille = 0
+        package var newPermille = 0
         /// How many additional clients use sessions.
-        public var sessionClients = 0
+        package var sessionClients = 0
         /// Of 1,000 sessions, how many live only for `shortSessionMilliseconds`.
-        public var shortSessionPermille = 0
+        package var shortSessionPermille = 0
         /// The lifetime of a short session. See `shortSessionPermille`.
-        public var shortSessionMilliseconds: UInt64 = 300
+        package var shortSessionMilliseconds: UInt64 = 300
         /// How many commands of a session are sent at once.
-        public var sessionBurst = 4
+        package var sessionBurst = 4
         /// Of 1,000 steps within a session, how many retry something.
-        public var sessionRetryPermille = 300
+        package var sessionRetryPermille = 300
         /// The range from which a request's timeout is drawn, in nanoseconds.
-        public var timeout: ClosedRange<UInt64> = 50_000_000...4_000_000_000
+        package var timeout: ClosedRange<UInt64> = 50_000_000...4_000_000_000
         /// Creates the default load.
-        public init() {}
+        package init() {}
     }
 
     /// Creates a plan with default settings and no faults.
-    public init(seed: UInt64) { self.seed = seed }
+    package init(seed: UInt64) { self.seed = seed }
 
     /// The names of the plan's groups: `group-0`, `group-1` and so on.
-    public var groupNames: [String] { (0..<groups).map { "group-\($0)" } }
+    package var groupNames: [String] { (0..<groups).map { "group-\($0)" } }
 
     /// The nodes on which a group is created.
     func voters(of group: Int) -> [NodeID] {
@@ -111,7 +111,7 @@ public struct Plan: Sendable {
 
 extension Plan {
     /// The plan for this seed.
-    public static func drawn(from seed: UInt64) -> Plan {
+    package static func drawn(from seed: UInt64) -> Plan {
         var random = SeededRandom(seed: seed, stream: 9)
         var plan = Plan(seed: seed)
         plan.options.checks.commandsAreUnique = true
@@ -150,7 +150,7 @@ extension Plan {
     }
 
     /// Whether this seed's cluster has 5 nodes and 16 groups.
-    public static func isStandardShape(_ seed: UInt64) -> Bool { seed % 4 != 0 }
+    package static func isStandardShape(_ seed: UInt64) -> Bool { seed % 4 != 0 }
 
     private mutating func drawPacing() {
         var random = SeededRandom(seed: seed, stream: 14)
@@ -395,7 +395,7 @@ extension Plan {
 }
 
 extension Plan: CustomStringConvertible {
-    public var description: String {
+    package var description: String {
         var kinds: [Fault] = []
         for planned in faults where !kinds.contains(planned.fault) { kinds.append(planned.fault) }
         return """

@@ -7,9 +7,9 @@ import RaftCore
 /// A plan with its cuts can be written as text: `4711 faults=3,17 clients=1 ms=2400 network=calm`.
 /// A failing seed is minimised to such a text, `make sim SEED="…"` replays it, and a test can pin
 /// it.
-public struct PlanCut: Hashable, Sendable, CustomStringConvertible {
+package struct PlanCut: Hashable, Sendable, CustomStringConvertible {
     /// The part of a plan that a cut simplifies.
-    public enum Key: String, CaseIterable, Sendable {
+    package enum Key: String, CaseIterable, Sendable {
         /// The numbers of the remaining faults, or `none`.
         case faults
         /// How many clients remain.
@@ -45,29 +45,29 @@ public struct PlanCut: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The part of the plan that is simplified.
-    public var key: Key
+    package var key: Key
     /// What that part becomes, as it is written after the `=`.
-    public var value: String
+    package var value: String
 
     /// Creates the cut that is written as `key=value`.
-    public init(_ key: Key, _ value: String) {
+    package init(_ key: Key, _ value: String) {
         self.key = key
         self.value = value
     }
 
     /// Nil if the text isn't `key=value`.
-    public init?(text: String) {
+    package init?(text: String) {
         let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
         guard parts.count == 2, let key = Key(rawValue: parts[0]) else { return nil }
         self.init(key, parts[1])
     }
 
-    public var description: String { "\(key.rawValue)=\(value)" }
+    package var description: String { "\(key.rawValue)=\(value)" }
 }
 
 extension Plan {
     /// Reads a seed and the cuts of its plan; nil if the text is invalid.
-    public init?(text: String) {
+    package init?(text: String) {
         let words = text.split(separator: " ").map(String.init)
         guard let first = words.first, let seed = UInt64(first) else { return nil }
         self = .drawn(from: seed)
@@ -77,13 +77,13 @@ extension Plan {
     }
 
     /// The text that `init(text:)` reads.
-    public var text: String {
+    package var text: String {
         ([String(seed)] + cuts.map(\.description)).joined(separator: " ")
     }
 
     /// The plan with one more cut, which replaces an earlier one of the same key. Nil if the value
     /// is invalid.
-    public func cut(_ cut: PlanCut) -> Plan? {
+    package func cut(_ cut: PlanCut) -> Plan? {
         var plan = Plan.drawn(from: seed)
         for old in cuts where old.key != cut.key { _ = plan.apply(old) }
         return plan.apply(cut) ? plan : nil

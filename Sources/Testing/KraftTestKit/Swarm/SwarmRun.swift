@@ -9,29 +9,29 @@ import RaftCore
 /// calm phase, in which the cluster must recover: a leader for each group within ten election
 /// timeouts, new writes and reads through every node, equal digests everywhere
 /// (`Violation.Invariant.liveness`).
-public final class SwarmRun {
+package final class SwarmRun {
     /// What one run did, and what it found.
-    public struct Report: Sendable {
+    package struct Report: Sendable {
         /// The plan that was run.
-        public var plan: Plan
+        package var plan: Plan
         /// The invariants that were broken; empty if the run has passed.
-        public var violations: [Violation]
+        package var violations: [Violation]
         /// How often each fault and each rare branch occurred.
-        public var coverage: Coverage
+        package var coverage: Coverage
         /// A hash of the run's events. The same plan gives the same hash.
-        public var traceHash: UInt64
+        package var traceHash: UInt64
         /// How much simulated time has passed.
-        public var simulated: Nanoseconds
+        package var simulated: Nanoseconds
         /// How often each fault was injected, by `Fault.rawValue`.
-        public var injected: [UInt64]
+        package var injected: [UInt64]
         /// How often a node was started without a part of its folder, and on an older copy of it.
-        public var partsEmptied = 0, foldersRolledBack = 0
+        package var partsEmptied = 0, foldersRolledBack = 0
         package var workers = WorkerCounts()
 
         /// Whether the run broke no invariant.
-        public var isClean: Bool { violations.isEmpty }
+        package var isClean: Bool { violations.isEmpty }
         /// The command that runs this again.
-        public var reproduction: String {
+        package var reproduction: String {
             plan.cuts.isEmpty ? "make sim SEED=\(plan.seed)" : "make sim SEED=\"\(plan.text)\""
         }
     }
@@ -44,7 +44,7 @@ public final class SwarmRun {
 
     /// `log` is called with each line worth logging.
     /// `isVerbose` logs each request and message too.
-    public init(_ plan: Plan, isVerbose: Bool = false, log: ((String) -> Void)? = nil) {
+    package init(_ plan: Plan, isVerbose: Bool = false, log: ((String) -> Void)? = nil) {
         self.plan = plan
         let names = plan.groupNames
         simulation = Simulation(
@@ -63,12 +63,12 @@ public final class SwarmRun {
     }
 
     /// Runs the plan of a seed.
-    public static func run(seed: UInt64, log: ((String) -> Void)? = nil) -> Report {
+    package static func run(seed: UInt64, log: ((String) -> Void)? = nil) -> Report {
         SwarmRun(.drawn(from: seed), log: log).run()
     }
 
     /// Runs both phases, and closes the simulation. Call it only once.
-    public func run() -> Report {
+    package func run() -> Report {
         workload.start()
         sessionClients.start()
         injector.start()

@@ -1,28 +1,28 @@
 /// The combined results of many `SwarmRun`s (randomized simulations, one for each seed), as
 /// `make soak` and the tests print them. `numbers` carries a summary from one process to another.
-public struct SwarmSummary: Sendable {
+package struct SwarmSummary: Sendable {
     /// How many runs were added.
-    public private(set) var seeds = 0
+    package private(set) var seeds = 0
     /// How many seeds had a cluster of 5 nodes and 16 groups.
-    public private(set) var standardSeeds = 0
+    package private(set) var standardSeeds = 0
     /// The simulated time of all runs together.
-    public private(set) var simulatedNanoseconds: UInt64 = 0
+    package private(set) var simulatedNanoseconds: UInt64 = 0
     /// The counters of all runs, summed.
-    public private(set) var coverage = Coverage()
+    package private(set) var coverage = Coverage()
     /// How often each fault was injected, by `Fault.rawValue`.
-    public private(set) var injected = [UInt64](repeating: 0, count: Fault.allCases.count)
+    package private(set) var injected = [UInt64](repeating: 0, count: Fault.allCases.count)
     /// How often a node was started without its log or its snapshots.
-    public private(set) var partsEmptied = 0
+    package private(set) var partsEmptied = 0
     /// How often a node was started on an older copy of its data folder.
-    public private(set) var foldersRolledBack = 0
+    package private(set) var foldersRolledBack = 0
     /// How many violations the runs have found.
-    public private(set) var violations = 0
+    package private(set) var violations = 0
 
     /// Creates a summary of no runs.
-    public init() {}
+    package init() {}
 
     /// Adds one run to the totals.
-    public mutating func add(_ report: SwarmRun.Report) {
+    package mutating func add(_ report: SwarmRun.Report) {
         seeds += 1
         if Plan.isStandardShape(report.plan.seed) { standardSeeds += 1 }
         simulatedNanoseconds += report.simulated.rawValue
@@ -34,7 +34,7 @@ public struct SwarmSummary: Sendable {
     }
 
     /// Adds the totals of another summary, such as that of another process.
-    public static func += (total: inout SwarmSummary, part: SwarmSummary) {
+    package static func += (total: inout SwarmSummary, part: SwarmSummary) {
         total.seeds += part.seeds
         total.standardSeeds += part.standardSeeds
         total.simulatedNanoseconds += part.simulatedNanoseconds
@@ -48,16 +48,16 @@ public struct SwarmSummary: Sendable {
     }
 
     /// Counts a seed whose process crashed as a violation. Nothing else is known about that seed.
-    public mutating func addTrap() {
+    package mutating func addTrap() {
         seeds += 1
         violations += 1
     }
 
     /// The simulated time of all runs together, in hours.
-    public var simulatedHours: Double { Double(simulatedNanoseconds) / 3.6e12 }
+    package var simulatedHours: Double { Double(simulatedNanoseconds) / 3.6e12 }
 
     /// Requests whose outcomes were compared with what really happened.
-    public var operationsChecked: UInt64 {
+    package var operationsChecked: UInt64 {
         let ends: [Coverage.Counter] = [
             .acknowledged, .refused, .unknown, .overloaded, .staleRoutes, .readsAnswered,
             .readsRefused, .transfersDone, .sessionsOpened, .sessionTouches, .sessionsClosed,
@@ -68,7 +68,7 @@ public struct SwarmSummary: Sendable {
     // MARK: Text
 
     /// One line per counter, then one per kind of fault.
-    public var lines: [String] {
+    package var lines: [String] {
         coverage.lines
             + Fault.allCases.map { "fault \($0): \(injected[$0.rawValue])" }
             + ["parts emptied: \(partsEmptied)", "folders rolled back: \(foldersRolledBack)"]
@@ -77,7 +77,7 @@ public struct SwarmSummary: Sendable {
     /// The totals in one line.
     ///
     /// - Parameter cpuSeconds: The CPU time of all processes together.
-    public func headline(cpuSeconds: Double) -> String {
+    package func headline(cpuSeconds: Double) -> String {
         let perMinute = cpuSeconds > 0 ? simulatedHours / (cpuSeconds / 60) : 0
         return """
             \(seeds) seeds (\(standardSeeds) of 5 nodes and 16 groups), \
@@ -88,7 +88,7 @@ public struct SwarmSummary: Sendable {
     }
 
     /// How many faults the runs have injected, of all kinds.
-    public var injectedFaults: UInt64 { injected.reduce(0, +) }
+    package var injectedFaults: UInt64 { injected.reduce(0, +) }
 
     /// Two decimals, without Foundation.
     static func text(_ value: Double) -> String {
@@ -100,14 +100,14 @@ public struct SwarmSummary: Sendable {
     // MARK: Passing between processes
 
     /// The summary as numbers.
-    public var numbers: [UInt64] {
+    package var numbers: [UInt64] {
         [UInt64(seeds), UInt64(standardSeeds), simulatedNanoseconds, UInt64(violations)]
             + Coverage.Counter.allCases.map { coverage[$0] } + injected
             + [UInt64(partsEmptied), UInt64(foldersRolledBack)]
     }
 
     /// Nil if the numbers come from another build.
-    public init?(numbers: [UInt64]) {
+    package init?(numbers: [UInt64]) {
         let counters = Coverage.Counter.allCases
         guard numbers.count == 4 + counters.count + injected.count + 2 else { return nil }
         seeds = Int(numbers[0])

@@ -4,7 +4,7 @@ import KraftBase
 /// batch has thousands of objects, and `Decodable` is too slow for that.
 ///
 /// A field that is null counts as missing. Each error is a `badRequest` that names its field.
-public struct JSONFields {
+package struct JSONFields {
     private let members: [JSON.Member]
     private let path: () -> String
 
@@ -15,7 +15,7 @@ public struct JSONFields {
     ///   version may have added some.
     /// - Parameter path: The prefix of field names in errors, such as `writes[0].`.
     /// - Throws: `badRequest` if `json` isn't an object, or has a field that isn't allowed.
-    public init(_ json: JSON, known: [String]?, at path: @autoclosure @escaping () -> String = "")
+    package init(_ json: JSON, known: [String]?, at path: @autoclosure @escaping () -> String = "")
         throws(KraftError)
     {
         guard case .object(let members) = json else {
@@ -29,7 +29,7 @@ public struct JSONFields {
     }
 
     /// Makes a `badRequest` error that names a field.
-    public func refusal(_ name: String, _ words: String) -> KraftError {
+    package func refusal(_ name: String, _ words: String) -> KraftError {
         KraftError(.badRequest, "\(path())\(name): \(words)")
     }
 
@@ -38,7 +38,7 @@ public struct JSONFields {
         refusal(name, "missing").with(reason: .missingField)
     }
 
-    public subscript(name: String) -> JSON? {
+    package subscript(name: String) -> JSON? {
         for member in members where member.name == name {
             if case .null = member.value { return nil }
             return member.value
@@ -46,18 +46,18 @@ public struct JSONFields {
         return nil
     }
 
-    public func text(_ name: String) throws(KraftError) -> String? {
+    package func text(_ name: String) throws(KraftError) -> String? {
         guard let value = self[name] else { return nil }
         guard case .string(let text) = value else { throw refusal(name, "must be a text") }
         return text
     }
 
-    public func required(_ name: String) throws(KraftError) -> String {
+    package func required(_ name: String) throws(KraftError) -> String {
         guard let text = try text(name) else { throw missing(name) }
         return text
     }
 
-    public func number(_ name: String) throws(KraftError) -> Double? {
+    package func number(_ name: String) throws(KraftError) -> Double? {
         switch self[name] {
         case nil: return nil
         case .integer(let number)?: return Double(number)
@@ -69,7 +69,7 @@ public struct JSONFields {
 
     /// A whole number. It is clamped to a magnitude of 2^52, so that a huge number fails the
     /// caller's range check instead of overflowing.
-    public func integer(_ name: String) throws(KraftError) -> Int? {
+    package func integer(_ name: String) throws(KraftError) -> Int? {
         guard let number = try number(name) else { return nil }
         guard number == number.rounded() else { throw refusal(name, "must be a whole number") }
         return Int(max(-0x1p52, min(number, 0x1p52)))
@@ -90,13 +90,13 @@ public struct JSONFields {
         return number
     }
 
-    public func list(_ name: String) throws(KraftError) -> [JSON]? {
+    package func list(_ name: String) throws(KraftError) -> [JSON]? {
         guard let value = self[name] else { return nil }
         guard case .array(let items) = value else { throw refusal(name, "must be a list") }
         return items
     }
 
-    public func integer(_ name: String, in range: ClosedRange<Int>) throws(KraftError) -> Int? {
+    package func integer(_ name: String, in range: ClosedRange<Int>) throws(KraftError) -> Int? {
         guard let number = try integer(name) else { return nil }
         guard range.contains(number) else {
             throw refusal(name, "must be from \(range.lowerBound) to \(range.upperBound)")
@@ -104,14 +104,14 @@ public struct JSONFields {
         return number
     }
 
-    public func flag(_ name: String) throws(KraftError) -> Bool? {
+    package func flag(_ name: String) throws(KraftError) -> Bool? {
         guard let value = self[name] else { return nil }
         guard case .bool(let flag) = value else { throw refusal(name, "must be true or false") }
         return flag
     }
 
     /// Empty if the field is missing.
-    public func texts(_ name: String) throws(KraftError) -> [String] {
+    package func texts(_ name: String) throws(KraftError) -> [String] {
         try (list(name) ?? []).map { item throws(KraftError) in
             guard case .string(let text) = item else {
                 throw refusal(name, "must be a list of texts")
@@ -121,13 +121,13 @@ public struct JSONFields {
     }
 
     /// The fields of an object in this one; nil if it is missing.
-    public func object(_ name: String, known: [String]?) throws(KraftError) -> JSONFields? {
+    package func object(_ name: String, known: [String]?) throws(KraftError) -> JSONFields? {
         guard let value = self[name] else { return nil }
         return try JSONFields(value, known: known, at: "\(path())\(name).")
     }
 
     /// Throws `notImplemented` if one of these fields is there, and isn't empty.
-    public func refuse(_ names: [String]) throws(KraftError) {
+    package func refuse(_ names: [String]) throws(KraftError) {
         guard let name = names.first(where: { ![nil, [], .object([])].contains(self[$0]) }) else {
             return
         }

@@ -11,7 +11,7 @@ extension Action.Order: BinaryCodable {
         case transfer, split, merge, move, remove, own, carve
     }
 
-    public func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         func begin(_ kind: Kind) {
             writer.write(kind.rawValue)
             writer.write(group)
@@ -47,7 +47,7 @@ extension Action.Order: BinaryCodable {
         }
     }
 
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         guard let kind = Kind(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
         let group = try reader.readName()
         switch kind {

@@ -4,7 +4,7 @@ import RaftCore
 
 extension Action.Order {
     /// The group whose leader executes the order.
-    public var group: GroupName {
+    package var group: GroupName {
         switch self {
         case .change(let group, _), .transfer(let group, _, _), .split(let group, _, _),
             .merge(let group, _), .move(_, let group, _), .remove(let group, _),
@@ -14,7 +14,7 @@ extension Action.Order {
     }
 
     /// The groups that a node must have to execute the order.
-    public var groups: [GroupName] {
+    package var groups: [GroupName] {
         switch self {
         case .merge(let giver, let receiver), .move(_, let giver, let receiver): [giver, receiver]
         default: [group]

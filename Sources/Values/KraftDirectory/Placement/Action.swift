@@ -5,9 +5,9 @@ import RaftCore
 /// The description gives both in a sentence.
 ///
 /// An order may arrive twice or too late. The group refuses an order that no longer fits its state.
-public struct Action: Hashable, Sendable {
-    public var order: Order
-    public var reason: Reason
+package struct Action: Hashable, Sendable {
+    package var order: Order
+    package var reason: Reason
     /// The group's index in `ClusterView.groups`.
     var place: Int
     /// For a merge, the index of the receiving group.
@@ -17,7 +17,7 @@ public struct Action: Hashable, Sendable {
     var detail = ""
 
     /// A change to one group, which the scheduler sends to a node that has the group.
-    public enum Order: Hashable, Sendable {
+    package enum Order: Hashable, Sendable {
         /// Adds or removes replicas.
         case change(GroupName, MembershipChange)
         /// Transfers the leadership.
@@ -41,7 +41,7 @@ public struct Action: Hashable, Sendable {
     }
 
     /// Why placement wants an action.
-    public enum Reason: Hashable, Sendable {
+    package enum Reason: Hashable, Sendable {
         /// A replica's node has been silent for too long.
         case lost(NodeID, for: Nanoseconds, living: Int, wanted: Int)
         /// The group has fewer replicas than it should.
@@ -73,11 +73,11 @@ public struct Action: Hashable, Sendable {
 }
 
 extension Action: CustomStringConvertible {
-    public var description: String { "\(order), because \(reason)\(detail)" }
+    package var description: String { "\(order), because \(reason)\(detail)" }
 }
 
 extension Action.Order: CustomStringConvertible {
-    public var description: String {
+    package var description: String {
         switch self {
         case .change(let group, let change):
             let added = change.add.map { "node \($0.node)" }.joined(separator: " and ")
@@ -101,7 +101,7 @@ extension Action.Order: CustomStringConvertible {
 }
 
 extension Action.Reason: CustomStringConvertible {
-    public var description: String {
+    package var description: String {
         switch self {
         case .lost(let node, let silence, let living, let wanted):
             "node \(node) has been silent for \(silence.rawValue / 1_000_000_000) s, "

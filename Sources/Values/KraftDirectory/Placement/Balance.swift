@@ -2,18 +2,18 @@ import RaftCore
 
 /// How evenly the cluster is loaded and how completely it is replicated, in a few numbers. They are
 /// for people and for metrics: `Placement` doesn't decide by them.
-public struct Balance: Hashable, Sendable {
+package struct Balance: Hashable, Sendable {
     /// How far the heaviest node is above the mean weight: 0.2 is 20 %. The weight counts replicas,
     /// their data and their load.
-    public var replicas: Double
+    package var replicas: Double
     /// How far the node with the most leader load is above the mean, in the same unit.
-    public var leaders: Double
+    package var leaders: Double
     /// The number of replicas that groups should have, but that are missing or down.
-    public var missingReplicas: Int
+    package var missingReplicas: Int
     /// The number of groups with too few live replicas.
-    public var incompleteGroups: Int
+    package var incompleteGroups: Int
     /// Groups without a leader.
-    public var leaderlessGroups: Int
+    package var leaderlessGroups: Int
 
     /// How far the largest amount is above the mean: 0.2 is 20 %. 0 if all amounts are 0.
     package static func excess(_ amounts: [Int]) -> Double {
@@ -25,7 +25,7 @@ public struct Balance: Hashable, Sendable {
 
 extension Placement {
     /// Measures the cluster's balance, with the same weights that placement uses.
-    public static func balance(of view: ClusterView, policy: PlacementPolicy) -> Balance {
+    package static func balance(of view: ClusterView, policy: PlacementPolicy) -> Balance {
         let placement = Placement(view, policy)
         var balance = Balance(
             replicas: Balance.excess(placement.nodes.filter(\.canHold).map(\.weight)),

@@ -4,13 +4,13 @@ import RaftCore
 extension ClusterView {
     /// The groups that would suffer if a node left the cluster. It is checked when an operator asks
     /// to remove a node.
-    public struct Departure: Hashable, Sendable {
+    package struct Departure: Hashable, Sendable {
         /// Groups that would be lost: no other living node has their data or could take it.
-        public var last: [GroupName]
+        package var last: [GroupName]
         /// Groups that would be under-replicated, because too few nodes remain.
-        public var fewer: [GroupName]
+        package var fewer: [GroupName]
 
-        public init(last: [GroupName], fewer: [GroupName]) {
+        package init(last: [GroupName], fewer: [GroupName]) {
             (self.last, self.fewer) = (last, fewer)
         }
     }
@@ -60,7 +60,7 @@ extension ClusterView {
     }
 
     /// What it would cost if a node left now.
-    public func departure(of leaver: NodeID) -> Departure {
+    package func departure(of leaver: NodeID) -> Departure {
         var departure = Departure(last: [], fewer: [])
         let rest = nodes.filter { $0.id != leaver && $0.mode != .leaving && $0.mode != .left }
         for group in groups where group.replicas.contains(where: { $0.node == leaver }) {

@@ -6,14 +6,14 @@ import RaftCore
 /// The directory is the Raft group that stores the cluster's metadata, as PD does for TiKV. Its
 /// leader builds a view from that metadata and from the nodes' reports. The view is plain data, so
 /// tests can write one by hand.
-public struct ClusterView: Hashable, Sendable {
+package struct ClusterView: Hashable, Sendable {
     /// Ascending by id, distinct.
-    public var nodes: [Node]
+    package var nodes: [Node]
     /// In any order, distinct. A group that was merged into another one stays, without replicas.
-    public var groups: [Group]
+    package var groups: [Group]
     /// The borders at which neighbouring groups may be merged. Borders that an operator has set
     /// aren't listed.
-    public var borders: [Border]
+    package var borders: [Border]
     /// The groups that the view leaves out. They weigh on their nodes, but get no action.
     var omitted = Sums()
 
@@ -50,23 +50,23 @@ public struct ClusterView: Hashable, Sendable {
         nodes.allSatisfy { $0.hasReported || $0.silence != nil || $0.mode == .left }
     }
 
-    public init(nodes: [Node], groups: [Group], borders: [Border] = []) {
+    package init(nodes: [Node], groups: [Group], borders: [Border] = []) {
         self.nodes = nodes
         self.groups = groups
         self.borders = borders
     }
 
-    public struct Node: Hashable, Sendable {
-        public var id: NodeID
+    package struct Node: Hashable, Sendable {
+        package var id: NodeID
         /// Empty if the node wasn't given a datacenter.
-        public var datacenter: String
-        public var mode: NodeMode
+        package var datacenter: String
+        package var mode: NodeMode
         /// For how long the node has been silent; nil while it is alive.
-        public var silence: Nanoseconds?
+        package var silence: Nanoseconds?
         /// Whether the node has reported its groups to the directory's current leader.
-        public var hasReported: Bool
+        package var hasReported: Bool
         /// False if its disk is nearly full or fails: it gets no new replicas.
-        public var hasRoom = true
+        package var hasRoom = true
         /// How much more data the node can take before it is short of memory; negative if it is
         /// short already. Nil if it has no limit.
         package var spareMemoryBytes: Int64?
@@ -82,13 +82,13 @@ public struct ClusterView: Hashable, Sendable {
         package var isNew: Bool = false
         /// The number of migrations that the node takes part in. Their groups are marked busy, and
         /// are listed with the replicas that they will have afterwards.
-        public var migrations: Int {
+        package var migrations: Int {
             get { workload.large + workload.small }
             set { workload = Workload(large: max(0, newValue)) }
         }
         var workload = Workload()
 
-        public init(
+        package init(
             _ id: NodeID, datacenter: String = "", mode: NodeMode = .active,
             silence: Nanoseconds? = nil, hasReported: Bool = true
         ) {
@@ -100,43 +100,43 @@ public struct ClusterView: Hashable, Sendable {
         }
     }
 
-    public struct Group: Hashable, Sendable {
+    package struct Group: Hashable, Sendable {
         /// The group's name.
-        public var name: GroupName
+        package var name: GroupName
         /// The group's replicas.
-        public var replicas: [Replica]
+        package var replicas: [Replica]
         /// `.none` if the group has no leader.
-        public var leader: NodeID
+        package var leader: NodeID
         /// How many replicas the group should have.
-        public var wantedCopies: Int
+        package var wantedCopies: Int
         /// The group's members are changing, or the group is being split: nothing can be ordered
         /// for it now.
-        public var isBusy = false
+        package var isBusy = false
         /// A plan (a long-running operation, such as a merge) is working on the group, or the group
         /// is moving keys to another group. That may take long. Meanwhile placement only replaces
         /// lost replicas, and moves the leader off a node that shouldn't lead.
-        public var isPlanned = false
-        public var sizeBytes: UInt64 = 0
+        package var isPlanned = false
+        package var sizeBytes: UInt64 = 0
         package var isOnDisk = false
         /// See `GroupReport.isSmall`.
         var isSmall: Bool = false
         var sizeInMemoryBytes: UInt64 { isOnDisk ? 0 : sizeBytes }
         /// The group's largest size during the policy's `mergeAfter`.
-        public var peakSizeBytes: UInt64 = 0
-        public var load = Load()
+        package var peakSizeBytes: UInt64 = 0
+        package var load = Load()
         var hasLoad: Bool { load.now > 0 || load.average?.mean ?? 0 >= 1 }
         /// A few keys get nearly all of the load, so that a split wouldn't divide it.
-        public var isHotSpot = false
+        package var isHotSpot = false
         /// Whether it has enough keys to be split.
-        public var isDivisible = true
+        package var isDivisible = true
         /// The datacenter that most of its clients are in; nil if unknown.
-        public var home: String?
+        package var home: String?
         /// An operator has chosen the group's nodes, so its replicas move only if they must.
-        public var isAnchored = false
+        package var isAnchored = false
         /// The nodes that lack the group's state machine, and so get no replica.
-        public var barred: [NodeID] = []
+        package var barred: [NodeID] = []
         /// The settings in which the group's keyspace overrides the cluster's policy.
-        public var settings = KeyspaceSettings()
+        package var settings = KeyspaceSettings()
         /// How many witnesses the group should have besides `wantedCopies`. If nil, placement adds
         /// none, and counts those that the group has among its copies.
         package var wantedWitnesses: Int?
@@ -152,7 +152,7 @@ public struct ClusterView: Hashable, Sendable {
         ///
         /// - Parameter leader: `.none` if the group has no leader.
         /// - Parameter wantedCopies: How many replicas the group should have.
-        public init(
+        package init(
             _ name: GroupName, on nodes: [NodeID], leader: NodeID, wantedCopies: Int = 3
         ) {
             self.name = name
@@ -162,13 +162,13 @@ public struct ClusterView: Hashable, Sendable {
         }
     }
 
-    public struct Replica: Hashable, Sendable {
-        public var node: NodeID
-        public var kind: MemberKind
+    package struct Replica: Hashable, Sendable {
+        package var node: NodeID
+        package var kind: MemberKind
         /// Whether it follows the leader closely, so that it could lead at once.
-        public var isCurrent: Bool
+        package var isCurrent: Bool
 
-        public init(_ node: NodeID, _ kind: MemberKind = .voter, isCurrent: Bool = true) {
+        package init(_ node: NodeID, _ kind: MemberKind = .voter, isCurrent: Bool = true) {
             self.node = node
             self.kind = kind
             self.isCurrent = isCurrent
@@ -176,33 +176,33 @@ public struct ClusterView: Hashable, Sendable {
     }
 
     /// Requests per second to one group.
-    public struct Load: Hashable, Sendable {
+    package struct Load: Hashable, Sendable {
         /// The current rate, with the reads on all replicas.
-        public var now: UInt64
+        package var now: UInt64
         /// The sustained rate: the minimum over the last minute.
-        public var lasting: UInt64
+        package var lasting: UInt64
         /// The maximum over at least the policy's `mergeAfter`, which is ten minutes by default.
-        public var peak: UInt64
+        package var peak: UInt64
         /// What balancing goes by. Nil in a view that is written by hand, where `now` counts as steady.
         var average: LoadAverage?
 
-        public init(now: UInt64 = 0, lasting: UInt64 = 0, peak: UInt64 = 0) {
+        package init(now: UInt64 = 0, lasting: UInt64 = 0, peak: UInt64 = 0) {
             self.now = now
             self.lasting = lasting
             self.peak = peak
         }
 
         /// A load that is the same at all times.
-        public init(steady load: UInt64) { self.init(now: load, lasting: load, peak: load) }
+        package init(steady load: UInt64) { self.init(now: load, lasting: load, peak: load) }
     }
 
     /// Two neighbouring groups: the keys of `right` begin where the keys of `left` end. Both are
     /// indices into `groups`.
-    public struct Border: Hashable, Sendable {
-        public var left: Int
-        public var right: Int
+    package struct Border: Hashable, Sendable {
+        package var left: Int
+        package var right: Int
 
-        public init(left: Int, right: Int) {
+        package init(left: Int, right: Int) {
             self.left = left
             self.right = right
         }
@@ -210,7 +210,7 @@ public struct ClusterView: Hashable, Sendable {
 }
 
 /// A node's administrative state, which decides whether it gets replicas and leaders.
-public enum NodeMode: UInt8, CaseIterable, Hashable, Sendable {
+package enum NodeMode: UInt8, CaseIterable, Hashable, Sendable {
     case active
     /// The node will be away for a while. It leads no group that another node can lead, and gets no
     /// new replicas.
@@ -225,7 +225,7 @@ public enum NodeMode: UInt8, CaseIterable, Hashable, Sendable {
 
 extension ClusterView {
     /// Changes the view as if an action had been executed. For tests and dry runs.
-    public mutating func take(effectOf action: Action) {
+    package mutating func take(effectOf action: Action) {
         let index = action.place
         switch action.order {
         case .change(_, let change):
@@ -246,7 +246,7 @@ extension ClusterView {
     }
 
     /// Lets the first living voter lead, if there is a majority.
-    public mutating func electLeader(of index: Int) {
+    package mutating func electLeader(of index: Int) {
         let group = groups[index]
         let voters = group.replicas.filter { $0.kind != .learner }
         let living = voters.filter { isAlive($0.node) }
@@ -258,7 +258,7 @@ extension ClusterView {
         self.node(node).map { $0.silence == nil && $0.mode != .left } ?? false
     }
 
-    public func node(_ id: NodeID) -> Node? {
+    package func node(_ id: NodeID) -> Node? {
         let index = nodes.partition(before: id)
         return index < nodes.count && nodes[index].id == id ? nodes[index] : nil
     }

@@ -28,7 +28,7 @@ import RaftCore
 /// harms none of the earlier ones. Balancing moves a replica or a leader only if the sum of the
 /// squares of the nodes' weights falls. A tolerance keeps replicas from following every small
 /// change in load.
-public struct Placement {
+package struct Placement {
     let view: ClusterView
     let policy: PlacementPolicy
     /// Parallel to `view.nodes`. An `Int` that stands for a node is an index into both arrays.
@@ -55,7 +55,7 @@ public struct Placement {
     ///   - policy: What the cluster should look like.
     /// - Returns: No actions until all live nodes have reported, because a replica that no report
     ///   has mentioned yet would seem to be missing.
-    public static func actions(for view: ClusterView, policy: PlacementPolicy) -> [Action] {
+    package static func actions(for view: ClusterView, policy: PlacementPolicy) -> [Action] {
         decide(for: view, policy: policy).actions
     }
 

@@ -8,7 +8,7 @@ import RaftCore
 extension ClusterView {
     /// Combines the directory's wanted state with the nodes' reports. The groups are sorted by
     /// name.
-    public init(_ directory: Directory, _ reports: Reports) {
+    package init(_ directory: Directory, _ reports: Reports) {
         self.init(
             ClusterView.nodes(directory, reports), Array(directory.table.groups), directory, reports
         )

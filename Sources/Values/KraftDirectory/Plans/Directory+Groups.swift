@@ -17,7 +17,7 @@ extension Directory {
     /// - Returns: The goal of the plan to begin.
     /// - Throws: A `Refusal` if the keyspace, the name, the keys or the nodes don't allow such a
     ///   group.
-    public func creation(
+    package func creation(
         of name: GroupName, in keyspace: GroupName, part: KeyPart?, replicas: [NodeID] = []
     ) throws(Refusal) -> Goal {
         guard let placement = try self.keyspace(keyspace).placement else {
@@ -48,7 +48,7 @@ extension Directory {
     /// prefix router, or a neighbour that is no tenant's. Data that is written meanwhile goes with them.
     ///
     /// - `keyCount`: how many keys the group stores now. Refused unless that is 0.
-    public func deletion(of name: GroupName, keyCount: Int) throws(Refusal) -> Goal {
+    package func deletion(of name: GroupName, keyCount: Int) throws(Refusal) -> Goal {
         let group = try group(name)
         guard !group.isPlacedByProgram else {
             throw Refusal(.conflict, "\(name) can only be deleted with its data: discard that too")

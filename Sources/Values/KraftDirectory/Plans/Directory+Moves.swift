@@ -31,7 +31,7 @@ extension Directory {
     }
 
     /// Why a group's current migration is necessary; nil if it only serves balancing.
-    public func needForMigration(of group: GroupReport, _ reports: Reports) -> String? {
+    package func needForMigration(of group: GroupReport, _ reports: Reports) -> String? {
         guard let old = group.members.first(where: \.isLeaving) else {
             return "\(group.name) has too few replicas"
         }
@@ -48,7 +48,7 @@ extension Directory {
 extension GroupReport {
     /// How much of the group's data its new replica has received. Zero bytes if it has no new
     /// replica.
-    public var arrival: MovedBytes {
+    package var arrival: MovedBytes {
         let size = min(sizeBytes, ClusterView.sizeLimitBytes)
         // Only replicas that have caught up become voters.
         if isJoint { return MovedBytes(size, of: size) }

@@ -13,7 +13,7 @@ extension Directory {
     /// The commands that publish the groups' changed key ranges and ids. A change of ranges is
     /// published only once all groups involved have reported it. While keys are in flight, one
     /// side's update is missing, and the table stays as it is.
-    public func updates(in reports: Reports) -> [DirectoryCommand] {
+    package func updates(in reports: Reports) -> [DirectoryCommand] {
         let names = NameSet(table.groups.map(\.name) + reports.groups.map(\.name))
         return updates(of: names.filter { lags(behind: $0, reports) }, in: reports)
     }

@@ -6,7 +6,7 @@ import RaftCore
 extension GroupReport {
     /// Creates a report from what a replica knows about its group. The caller fills in the size,
     /// the load and `givesTo`.
-    public init(_ group: GroupStatus) {
+    package init(_ group: GroupStatus) {
         self.init(
             group.name, id: group.id, incarnation: group.incarnation, term: group.term,
             leader: group.leader,

@@ -9,16 +9,16 @@ import RaftCore
 /// Only the goal and the outcome are stored. The next step (`PlanStep`) is computed from what the
 /// groups report. A failover therefore has no state to resume, and an order that is given twice
 /// does no harm.
-public struct Plan: Hashable, Sendable {
+package struct Plan: Hashable, Sendable {
     /// The id that identifies the plan in the directory.
-    public var id: PlanID
-    public var goal: Goal
+    package var id: PlanID
+    package var goal: Goal
     /// Nil while the plan is running.
-    public internal(set) var outcome: Outcome?
+    package internal(set) var outcome: Outcome?
 
-    public var isRunning: Bool { outcome == nil }
+    package var isRunning: Bool { outcome == nil }
 
-    public enum Outcome: Hashable, Sendable {
+    package enum Outcome: Hashable, Sendable {
         case done
         /// The plan was stopped. The steps that it had completed aren't undone.
         case cancelled
@@ -27,20 +27,20 @@ public struct Plan: Hashable, Sendable {
 }
 
 /// A plan's id: the version of the directory's table at which the plan began.
-public struct PlanID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
-    public let rawValue: UInt64
+package struct PlanID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+    package let rawValue: UInt64
 
-    public init(rawValue: UInt64) { self.rawValue = rawValue }
-    public init(_ rawValue: UInt64) { self.rawValue = rawValue }
+    package init(rawValue: UInt64) { self.rawValue = rawValue }
+    package init(_ rawValue: UInt64) { self.rawValue = rawValue }
 
-    public static func < (a: PlanID, b: PlanID) -> Bool { a.rawValue < b.rawValue }
-    public var description: String { String(rawValue) }
+    package static func < (a: PlanID, b: PlanID) -> Bool { a.rawValue < b.rawValue }
+    package var description: String { String(rawValue) }
 }
 
 extension Plan: Keyed { var key: PlanID { id } }
 
 /// What a plan is to achieve. Each case describes the state of the cluster once the plan is done.
-public enum Goal: Hashable, Sendable {
+package enum Goal: Hashable, Sendable {
     /// A new group owns the keys from the position `at` on, or from the median if `at` is nil.
     case split(GroupName, at: [UInt8]?, into: GroupName)
     /// The first group is gone, and the second group has its keys.
@@ -70,13 +70,13 @@ public enum Goal: Hashable, Sendable {
     case deleteKeyspace(GroupName)
 
     /// What such a plan is called, in the HTTP API too.
-    public enum Kind: String, CaseIterable, Sendable {
+    package enum Kind: String, CaseIterable, Sendable {
         case split, merge, move, migrate, replication, leave, maintenance, rebalance, create
         case createKeyspace = "create_keyspace"
         case deleteKeyspace = "delete_keyspace"
     }
 
-    public var kind: Kind {
+    package var kind: Kind {
         switch self {
         case .split: .split
         case .merge: .merge
@@ -94,10 +94,10 @@ public enum Goal: Hashable, Sendable {
     }
 
     /// The group that the plan is about; nil if it is about a keyspace, a node or the cluster.
-    public var subject: GroupName? { kind == .create ? newGroup : groups.first }
+    package var subject: GroupName? { kind == .create ? newGroup : groups.first }
 
     /// The keyspace that is created or deleted.
-    public var keyspace: GroupName? {
+    package var keyspace: GroupName? {
         switch self {
         case .createKeyspace(let keyspace): keyspace.name
         case .deleteKeyspace(let name): name
@@ -116,7 +116,7 @@ public enum Goal: Hashable, Sendable {
     }
 
     /// The nodes that must be in the cluster.
-    public var nodes: [NodeID] {
+    package var nodes: [NodeID] {
         switch self {
         case .migrate(_, let from, let to): [from, to]
         case .leave(let node), .maintenance(let node): [node]
@@ -126,7 +126,7 @@ public enum Goal: Hashable, Sendable {
     }
 
     /// The group whose number of replicas the plan changes; nil for other goals.
-    public var replicatedGroup: GroupName? {
+    package var replicatedGroup: GroupName? {
         if case .copies(let group, _) = self { group } else { nil }
     }
 
@@ -168,7 +168,7 @@ public enum Goal: Hashable, Sendable {
 }
 
 extension Goal: CustomStringConvertible {
-    public var description: String {
+    package var description: String {
         switch self {
         case .split(let group, _, let new): "split \(group) into \(group) and \(new)"
         case .merge(let giver, let receiver): "merge \(giver) into \(receiver)"

@@ -8,16 +8,16 @@ import RaftCore
 /// A plan is a long-running operation on the cluster, such as a split or a migration. Only its goal
 /// is stored. In each round, the scheduler computes the step afresh with `Directory.nextAction`,
 /// and executes `next`.
-public struct PlanStep: Hashable, Sendable {
-    public var phase: Phase
+package struct PlanStep: Hashable, Sendable {
+    package var phase: Phase
     /// How much of the phase is done; nil if that isn't known.
-    public var percent: Int?
+    package var percent: Int?
     /// How much data has arrived on other nodes, or in another group. Nil unless the plan is a
     /// migration, a merge or the removal of a node, and the size of the data is known.
-    public var moved: MovedBytes?
-    public var next: Next
+    package var moved: MovedBytes?
+    package var next: Next
 
-    public enum Next: Hashable, Sendable {
+    package enum Next: Hashable, Sendable {
         /// Give this order, and repeat it if nothing changes for a while.
         case order(Action.Order)
         /// Propose this command to the directory.
@@ -27,7 +27,7 @@ public struct PlanStep: Hashable, Sendable {
     }
 
     /// The phases of a plan. A migration passes through all phases, and other plans through some.
-    public enum Phase: String, CaseIterable, Sendable {
+    package enum Phase: String, CaseIterable, Sendable {
         /// Nothing has been ordered yet.
         case planned
         /// The new replica receives every new entry.
@@ -44,7 +44,7 @@ public struct PlanStep: Hashable, Sendable {
     }
 
     /// What the plan is waiting for; nil if it has ended.
-    public var waitsFor: String? {
+    package var waitsFor: String? {
         switch next {
         case .order(let order): "\(order)"
         case .record: "the directory to record it"
@@ -73,7 +73,7 @@ public struct PlanStep: Hashable, Sendable {
 extension Directory {
     /// The next step toward a plan's goal. The step depends only on the directory and the reports,
     /// so any leader of the directory can continue any plan.
-    public func nextAction(for plan: Plan, _ reports: Reports) -> PlanStep {
+    package func nextAction(for plan: Plan, _ reports: Reports) -> PlanStep {
         var context = PlanContext()
         return nextAction(for: plan, reports, &context)
     }

@@ -4,12 +4,12 @@ import RaftCore
 
 /// What a node regularly tells the directory's leader about itself and its groups, like a store's
 /// heartbeat to PD. This file has its wire encoding.
-public struct NodeUpdate: Hashable, Sendable {
-    public var node: NodeReport
+package struct NodeUpdate: Hashable, Sendable {
+    package var node: NodeReport
     /// The groups that the node leads, and the groups whose leader it doesn't know.
-    public var groups: [GroupReport]
+    package var groups: [GroupReport]
 
-    public init(_ node: NodeReport, _ groups: [GroupReport]) {
+    package init(_ node: NodeReport, _ groups: [GroupReport]) {
         (self.node, self.groups) = (node, groups)
     }
 }
@@ -18,7 +18,7 @@ public struct NodeUpdate: Hashable, Sendable {
 extension NodeUpdate: BinaryCodable {
     private static let format: UInt8 = 1
 
-    public func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(NodeUpdate.format)
         writer.write(node.id)
         writer.write(flag: node.hasRoom)
@@ -41,7 +41,7 @@ extension NodeUpdate: BinaryCodable {
         }
     }
 
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         guard try reader.read(UInt8.self) == NodeUpdate.format else { throw ByteReader.Malformed() }
         let id = try reader.readNode()
         let hasRoom = try reader.readBit()

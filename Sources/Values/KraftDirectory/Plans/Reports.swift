@@ -7,7 +7,7 @@ import RaftCore
 ///
 /// The directory is the Raft group with the cluster's metadata, and says what should exist. The
 /// reports say what does exist: members, leaders, sizes and load. The scheduler compares the two.
-public struct Reports: Sendable {
+package struct Reports: Sendable {
     private var nodeTable = SortedTable<NodeReport>()
     private(set) var groupTable = SortedTable<GroupReport>()
     // ordered: looked up only
@@ -17,15 +17,15 @@ public struct Reports: Sendable {
     /// The version of each node's table when it last reported to this leader.
     var tableVersions: [NodeID: Epoch] = [:]  // ordered: looked up only
 
-    public init() {}
+    package init() {}
 
-    public var groups: some Sequence<GroupReport> { groupTable }
-    public func node(_ id: NodeID) -> NodeReport? { nodeTable[id] }
-    public func group(_ name: GroupName) -> GroupReport? { groupTable[name] }
+    package var groups: some Sequence<GroupReport> { groupTable }
+    package func node(_ id: NodeID) -> NodeReport? { nodeTable[id] }
+    package func group(_ name: GroupName) -> GroupReport? { groupTable[name] }
 
     /// Records a node's report. A group's report is ignored if the stored report is more
     /// authoritative, since the node may lag behind.
-    public mutating func take(_ node: NodeReport, _ groups: [GroupReport]) {
+    package mutating func take(_ node: NodeReport, _ groups: [GroupReport]) {
         nodeTable.put(node)
         for group in groups { _ = offer(group, from: node.id) }
     }
@@ -52,7 +52,7 @@ public struct Reports: Sendable {
 
     /// Records how long a node has been silent; nil if it is alive. The node need not have
     /// reported.
-    public mutating func set(silence: Nanoseconds?, of id: NodeID) {
+    package mutating func set(silence: Nanoseconds?, of id: NodeID) {
         var node = nodeTable[id] ?? NodeReport(id, groups: [])
         guard node.silence != silence else { return }
         if nodeTable[id] == nil { node.isPresumed = true }
@@ -75,36 +75,36 @@ public struct Reports: Sendable {
         if migrations[node] == Workload() { migrations[node] = nil }
     }
 
-    public mutating func forget(_ group: GroupName) {
+    package mutating func forget(_ group: GroupName) {
         countMigrations(of: groupTable[group], by: -1)
         groupTable.remove(group)
     }
 }
 
 /// What the directory's leader knows about one node, mostly from the node's own report.
-public struct NodeReport: Hashable, Sendable {
-    public var id: NodeID
+package struct NodeReport: Hashable, Sendable {
+    package var id: NodeID
     /// How long the node has been silent; nil if it is alive.
-    public var silence: Nanoseconds?
+    package var silence: Nanoseconds?
     /// Whether the node's disk can take more replicas.
-    public var hasRoom: Bool
+    package var hasRoom: Bool
     /// All groups that the node has a replica of, ascending.
-    public var groups: [GroupName] {
+    package var groups: [GroupName] {
         get { Array(held) }
         set { held = NameSet(newValue) }
     }
     var held: NameSet
     /// The members of the cluster that the node doesn't hear.
-    public var missing: [NodeID] = []
+    package var missing: [NodeID] = []
     /// Peers that the node refuses, because they use a member's id with a different data folder.
-    public var unknownPeers: [UnknownPeer] = []
+    package var unknownPeers: [UnknownPeer] = []
     /// Further details. Nil until the node has reported.
-    public var profile: Profile?
+    package var profile: Profile?
     /// True for a placeholder that only records the silence of a node that hasn't reported.
     var isPresumed = false
     var history = NodeHistory()
 
-    public init(
+    package init(
         _ id: NodeID, groups: [GroupName], silence: Nanoseconds? = nil, hasRoom: Bool = true
     ) {
         self.id = id
@@ -114,27 +114,27 @@ public struct NodeReport: Hashable, Sendable {
     }
 
     /// An unknown peer: a node that uses a member's id, but has a different data folder.
-    public struct UnknownPeer: Hashable, Sendable {
-        public var node: NodeID
+    package struct UnknownPeer: Hashable, Sendable {
+        package var node: NodeID
         /// The id of its data folder.
-        public var store: UInt64
-        public var address: String
+        package var store: UInt64
+        package var address: String
 
-        public init(_ node: NodeID, store: UInt64, address: String) {
+        package init(_ node: NodeID, store: UInt64, address: String) {
             (self.node, self.store, self.address) = (node, store, address)
         }
     }
 
-    public struct Profile: Hashable, Sendable {
+    package struct Profile: Hashable, Sendable {
         /// The keyspaces and single groups that the node's program can open, ascending.
-        public var serves: [GroupName] {
+        package var serves: [GroupName] {
             get { Array(served) }
             set { served = NameSet(newValue) }
         }
         var served: NameSet
         /// The node's HTTP address; empty if it has none.
-        public var http = ""
-        public var datacenter: String?
+        package var http = ""
+        package var datacenter: String?
         /// See `ClusterView.Node`.
         var spareMemoryBytes: Int64?
         /// How much more data fits on the node's disk.
@@ -186,35 +186,35 @@ extension [GroupName] {
 }
 
 /// A group as one of its replicas sees it.
-public struct GroupReport: Hashable, Sendable {
-    public var name: GroupName
-    public var id: GroupID
-    public var incarnation: UInt64
-    public var term: Term
+package struct GroupReport: Hashable, Sendable {
+    package var name: GroupName
+    package var id: GroupID
+    package var incarnation: UInt64
+    package var term: Term
     /// The index of the last committed configuration.
-    public var configuration = LogIndex.zero
+    package var configuration = LogIndex.zero
     /// `.none` if unknown.
-    public var leader: NodeID
-    public var members: [Member]
+    package var leader: NodeID
+    package var members: [Member]
     /// A change of the members is under way.
-    public var isChanging = false
+    package var isChanging = false
     /// Two sets of voters decide together.
-    public var isJoint = false
+    package var isJoint = false
 
-    public var epoch: Epoch
+    package var epoch: Epoch
     /// The keys that the group owns; nil if it doesn't track its keys.
-    public var owned: KeyPart?
+    package var owned: KeyPart?
     /// A split is in progress: the child group's initial state isn't on a majority yet.
-    public var isSplitting = false
+    package var isSplitting = false
     /// The group that this group is handing keys to. The report names its own group if the
     /// reporting node has no replica of the receiver.
-    public var givesTo: GroupName?
+    package var givesTo: GroupName?
 
-    public var sizeBytes: UInt64 = 0
+    package var sizeBytes: UInt64 = 0
     package var isOnDisk = false
-    public var load = ClusterView.Load()
+    package var load = ClusterView.Load()
     /// Whether the group has enough keys to be split.
-    public var isDivisible = true
+    package var isDivisible = true
     /// Whether a migration is known to cost next to nothing: see `Workload`.
     var isSmall: Bool = false
     /// What the group's machine declares, for a rebuilt directory.
@@ -227,7 +227,7 @@ public struct GroupReport: Hashable, Sendable {
     /// The group's keyspace, for groups that the table doesn't list yet. Nil for a single group.
     var keyspace: GroupName? = .defaultKeyspace
 
-    public init(
+    package init(
         _ name: GroupName, id: GroupID, incarnation: UInt64 = 1, term: Term = Term(1),
         leader: NodeID, members: [Member], epoch: Epoch = .first, owned: KeyPart? = nil
     ) {
@@ -241,14 +241,14 @@ public struct GroupReport: Hashable, Sendable {
         self.owned = owned
     }
 
-    public struct Member: Hashable, Sendable {
-        public var node: NodeID
-        public var kind: MemberKind
-        public var progress: Progress
+    package struct Member: Hashable, Sendable {
+        package var node: NodeID
+        package var kind: MemberKind
+        package var progress: Progress
         /// The membership change in progress removes this member.
-        public var isLeaving = false
+        package var isLeaving = false
 
-        public init(
+        package init(
             _ node: NodeID, _ kind: MemberKind = .voter, _ progress: Progress = .current
         ) {
             (self.node, self.kind, self.progress) = (node, kind, progress)
@@ -256,7 +256,7 @@ public struct GroupReport: Hashable, Sendable {
     }
 
     /// How much of the group's state a replica has.
-    public enum Progress: Hashable, Sendable {
+    package enum Progress: Hashable, Sendable {
         /// The leader hasn't heard from the replica yet, or no longer hears it.
         case unknown
         /// The replica is fetching a snapshot, and has this percentage of the bytes.

@@ -36,9 +36,9 @@ import RaftCore
 /// leader starts with an empty scheduler, and rebuilds the state from reports. Placement waits
 /// until each node has reported or is silent. The reports also say since when nodes are silent, and
 /// what the average load is. So a failover delays no repair, though it can delay a split or a merge.
-public struct DirectoryScheduler: Sendable {
+package struct DirectoryScheduler: Sendable {
     /// The best known report of each node and each group.
-    public var reports: Reports { intake.reports }
+    package var reports: Reports { intake.reports }
     private(set) var intake = ReportIntake()
     private var scope = PlacementScope()
     /// Contains every group for which `Directory.lags` holds.
@@ -66,7 +66,7 @@ public struct DirectoryScheduler: Sendable {
     private var lastActivity: (version: Epoch, time: Instant)
     /// Whether nodes should report more often. True while a plan is running or many orders are in
     /// flight, unless nothing has happened for `urgentTime`.
-    public private(set) var hasUrgentWork = false
+    package private(set) var hasUrgentWork = false
     /// While this is set, placement runs at most once a tick, and whenever a migration, split or merge has ended.
     var isHurried: Bool = false
     private var lastPlacement: Instant?
@@ -79,21 +79,21 @@ public struct DirectoryScheduler: Sendable {
     private var pending = SortedTable<PendingOrder>()
 
     /// The actions that the caller must execute, in the order of these fields.
-    public struct Actions: Hashable, Sendable {
+    package struct Actions: Hashable, Sendable {
         /// Commands to propose to the directory.
-        public var commands: [DirectoryCommand] = []
+        package var commands: [DirectoryCommand] = []
         /// The steps of deletions, which are proposed likewise.
         package var deletions: [DeletionCommand] = []
         /// The table's next horizon, which is proposed likewise.
         package var horizon: TableHorizon?
         /// Orders for the groups' leaders. An order that fails is given again later.
-        public var orders: [Action.Order] = []
+        package var orders: [Action.Order] = []
         /// Nodes to admit as replacements for members that have lost their data.
-        public var readmissions: [NodeReport.UnknownPeer] = []
+        package var readmissions: [NodeReport.UnknownPeer] = []
         /// The reasons for these actions, for the log.
-        public var reasons: [String] = []
+        package var reasons: [String] = []
 
-        public init() {}
+        package init() {}
     }
 
     /// A node counts as silent once it hasn't been heard for this long.
@@ -110,7 +110,7 @@ public struct DirectoryScheduler: Sendable {
     /// With more orders than this, nodes report sooner, and only the first reasons are logged.
     static let manyOrders = 256
 
-    public init(now: Instant) {
+    package init(now: Instant) {
         liveness = NodeLiveness(began: now)
         lastActivity = (Epoch(0), now)
     }
@@ -134,11 +134,11 @@ public struct DirectoryScheduler: Sendable {
     }
 
     /// Records that a node is alive.
-    public mutating func hear(_ node: NodeID, at now: Instant) { liveness.hear(node, at: now) }
+    package mutating func hear(_ node: NodeID, at now: Instant) { liveness.hear(node, at: now) }
 
     /// Records a node's report about itself and its groups. Each group's `load.now` is its current
     /// rate of writes. The scheduler derives the other load figures from its history.
-    public mutating func take(_ node: NodeReport, _ groups: [GroupReport], at now: Instant) {
+    package mutating func take(_ node: NodeReport, _ groups: [GroupReport], at now: Instant) {
         hear(node.id, at: now)
         for (old, new) in intake.record(node, groups, table, at: now) {
             scope.watch(new.name)
@@ -164,7 +164,7 @@ public struct DirectoryScheduler: Sendable {
     // MARK: Progress
 
     /// A plan's progress. Data that the plan moved before this scheduler started isn't counted.
-    public func step(of plan: Plan, in directory: Directory) -> PlanStep {
+    package func step(of plan: Plan, in directory: Directory) -> PlanStep {
         var context = PlanContext()
         // Progress doesn't depend on which nodes would be chosen.
         if plan.isRunning, plan.goal.kind == .createKeyspace {
@@ -183,7 +183,7 @@ public struct DirectoryScheduler: Sendable {
 
     /// The average rate at which a group's new replica has received data, since this scheduler
     /// first saw the migration. Nil if the rate isn't known yet.
-    public func bytesPerSecond(to group: GroupName) -> UInt64? { intake.bytesPerSecond(to: group) }
+    package func bytesPerSecond(to group: GroupName) -> UInt64? { intake.bytesPerSecond(to: group) }
 
     /// Whether a node has only just joined, and may yet have to open its keyspaces.
     package func isNew(_ node: NodeID) -> Bool {
@@ -194,11 +194,13 @@ public struct DirectoryScheduler: Sendable {
 
     /// Keeps placement from moving a group's replicas for ten minutes. Lost replicas are still
     /// replaced, and replicas still move off nodes that are leaving.
-    public mutating func spare(_ group: GroupName, at now: Instant) { delays.spare(group, at: now) }
+    package mutating func spare(_ group: GroupName, at now: Instant) {
+        delays.spare(group, at: now)
+    }
 
     /// The commands that cancel a plan. Cancelling undoes nothing. If the plan was changing a
     /// group's number of replicas, the group's current number becomes the wanted number.
-    public func cancellation(of id: PlanID, in directory: Directory) -> [DirectoryCommand] {
+    package func cancellation(of id: PlanID, in directory: Directory) -> [DirectoryCommand] {
         let end = DirectoryCommand.end(id, .cancelled)
         guard let plan = directory.plan(id), plan.isRunning, let name = plan.goal.replicatedGroup,
             let count = directory.table.copyCount(of: name, reports),
@@ -213,7 +215,7 @@ public struct DirectoryScheduler: Sendable {
     ///   - directory: The current state of the directory.
     ///   - now: The current time.
     /// - Returns: The actions to execute.
-    public mutating func next(_ directory: Directory, at now: Instant) -> Actions {
+    package mutating func next(_ directory: Directory, at now: Instant) -> Actions {
         openings.follow(table, to: directory.table, at: now)
         follow(directory.table)
         absences = []

@@ -5,26 +5,26 @@ import RaftCore
 /// The leaders of some groups, which the directory's leader learns from the nodes' reports. It
 /// sends a batch of hints in its answer to each report, so that nodes can route requests. A hint
 /// may be stale when it arrives.
-public struct LeaderHints: Hashable, Sendable {
-    public struct Hint: Hashable, Sendable {
-        public var group: GroupName
-        public var leader: NodeID
+package struct LeaderHints: Hashable, Sendable {
+    package struct Hint: Hashable, Sendable {
+        package var group: GroupName
+        package var leader: NodeID
     }
 
-    public private(set) var hints: [Hint] = []
+    package private(set) var hints: [Hint] = []
 
     init(_ hints: [Hint] = []) { self.hints = hints }
 }
 
 extension LeaderHints: BinaryCodable {
-    public func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.write(list: hints) { writer, hint in
             writer.write(hint.group)
             writer.write(hint.leader)
         }
     }
 
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         hints = try reader.readList(upTo: DirectoryLimits.groups) {
             reader throws(ByteReader.Malformed) in
             Hint(group: try reader.readName(), leader: try reader.readNode())

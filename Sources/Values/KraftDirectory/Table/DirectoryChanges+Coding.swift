@@ -31,7 +31,7 @@ extension DirectoryChanges: BinaryCodable {
             || groups.contains { !$0.founders.isEmpty || $0.isAnchored }
     }
 
-    public func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         let layout: UInt8 = layout
         writer.write(layout)
         writer.write(from)
@@ -57,7 +57,7 @@ extension DirectoryChanges: BinaryCodable {
         if layout == DirectoryChanges.withHorizon { horizon.encode(into: &writer) }
     }
 
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         let format = try reader.read(UInt8.self)
         guard (DirectoryChanges.plain...DirectoryChanges.withHorizon).contains(format) else {
             throw ByteReader.Malformed()

@@ -9,10 +9,10 @@ import RaftCore
 /// A node sends its version to the directory's leader, and receives the newer records
 /// (`changes(since:)`). A stale table costs a retry, never safety, because a group refuses keys
 /// that it doesn't own.
-public struct DirectoryTable: Hashable, Sendable {
+package struct DirectoryTable: Hashable, Sendable {
     /// Rises with each change. It is 0 for a table that has never changed.
-    public private(set) var version = Epoch(0)
-    public private(set) var policy = PlacementPolicy()
+    package private(set) var version = Epoch(0)
+    package private(set) var policy = PlacementPolicy()
     private var policyVersion = Epoch(0)
     private var nodeTable = SortedTable<NodeRecord>()
     private var keyspaceTable = SortedTable<KeyspaceRecord>()
@@ -42,15 +42,15 @@ public struct DirectoryTable: Hashable, Sendable {
         static func < (a: Removal, b: Removal) -> Bool { (a.version, a.id) < (b.version, b.id) }
     }
 
-    public init() {}
+    package init() {}
 
     // MARK: Reading
 
-    public var nodes: some Sequence<NodeRecord> { nodeTable }
-    public var keyspaces: some Sequence<KeyspaceRecord> { keyspaceTable }
-    public var groups: some Sequence<GroupRecord> { groupTable }
-    public var nodeCount: Int { nodeTable.count }
-    public var groupCount: Int { groupTable.count }
+    package var nodes: some Sequence<NodeRecord> { nodeTable }
+    package var keyspaces: some Sequence<KeyspaceRecord> { keyspaceTable }
+    package var groups: some Sequence<GroupRecord> { groupTable }
+    package var nodeCount: Int { nodeTable.count }
+    package var groupCount: Int { groupTable.count }
     package var keyspaceCount: Int { keyspaceTable.count }
 
     /// The names of the keyspaces with a prefix, ascending, from `start` on.
@@ -62,20 +62,20 @@ public struct DirectoryTable: Hashable, Sendable {
             .prefix { $0.string.hasPrefix(prefix) }
     }
 
-    public func node(_ id: NodeID) -> NodeRecord? { nodeTable[id] }
+    package func node(_ id: NodeID) -> NodeRecord? { nodeTable[id] }
     /// Whether a node has left the cluster. It may have been forgotten since.
     func hasLeft(_ id: NodeID) -> Bool {
         node(id).map { $0.mode == .left } ?? (horizon.nodes > Epoch(0))
     }
-    public func keyspace(_ name: GroupName) -> KeyspaceRecord? { keyspaceTable[name] }
-    public func group(_ name: GroupName) -> GroupRecord? { groupTable[name] }
+    package func keyspace(_ name: GroupName) -> KeyspaceRecord? { keyspaceTable[name] }
+    package func group(_ name: GroupName) -> GroupRecord? { groupTable[name] }
     package func deletion(of keyspace: GroupName) -> Deletion? { deletions[keyspace] }
     /// Whether a group with this id existed and is gone for good. An old removal is forgotten once no
     /// node has a replica of its group.
-    public func isRemoved(_ id: GroupID) -> Bool { removedTable[id] != nil }
+    package func isRemoved(_ id: GroupID) -> Bool { removedTable[id] != nil }
 
     /// Whether a group of this name existed and is gone for good, as far as the table remembers.
-    public func wasRemoved(_ name: GroupName) -> Bool { removedNames[name] != nil }
+    package func wasRemoved(_ name: GroupName) -> Bool { removedNames[name] != nil }
 
     package var removedCount: Int { removedTable.count }
 
@@ -107,17 +107,17 @@ public struct DirectoryTable: Hashable, Sendable {
     }
 
     /// Whether the keyspace is listed, and all its first groups have begun to serve.
-    public func isReady(keyspace name: GroupName) -> Bool {
+    package func isReady(keyspace name: GroupName) -> Bool {
         keyspace(name) != nil && index.firstUnfounded(of: name) == nil
     }
 
     /// The policy for the groups of a keyspace. For nil, the cluster's policy.
-    public func policy(of keyspace: GroupName?) -> PlacementPolicy {
+    package func policy(of keyspace: GroupName?) -> PlacementPolicy {
         keyspace.flatMap { keyspaceTable[$0] }?.settings.applied(to: policy) ?? policy
     }
 
     /// What the groups of a keyspace own, for `Router.learning`.
-    public func claims(of keyspace: GroupName) -> [Claim] {
+    package func claims(of keyspace: GroupName) -> [Claim] {
         groups(of: keyspace).compactMap(\.claim)
     }
 
@@ -251,7 +251,7 @@ public struct DirectoryTable: Hashable, Sendable {
 
     /// The records that have changed after version `old`. For version 0, or one so old that later
     /// removals are forgotten, the whole table.
-    public func changes(since old: Epoch) -> DirectoryChanges {
+    package func changes(since old: Epoch) -> DirectoryChanges {
         let old: Epoch = old < horizon.latest ? Epoch(0) : old
         var changes = DirectoryChanges(from: old, to: version)
         guard old < version else { return changes }
@@ -273,7 +273,7 @@ public struct DirectoryTable: Hashable, Sendable {
     /// - Returns: False if the changes begin after this table's version, or would leave keys with
     ///   no owner or with two owners. The table is then unchanged, and the caller should fetch the
     ///   whole table.
-    public mutating func take(_ changes: DirectoryChanges) -> Bool {
+    package mutating func take(_ changes: DirectoryChanges) -> Bool {
         guard changes.from <= version else { return false }
         // The other table isn't newer.
         guard changes.to > version else { return true }
@@ -382,9 +382,9 @@ private struct Owned {
 }
 
 /// What is different between two versions of the table.
-public struct DirectoryChanges: Hashable, Sendable {
-    public var from: Epoch
-    public var to: Epoch
+package struct DirectoryChanges: Hashable, Sendable {
+    package var from: Epoch
+    package var to: Epoch
     var policy: PlacementPolicy?
     var policyVersion = Epoch(0)
     var nodes: [NodeRecord] = []
@@ -401,21 +401,21 @@ public struct DirectoryChanges: Hashable, Sendable {
 
 /// The directory's capacity. A command that would exceed a limit is refused, unless the limit says
 /// otherwise.
-public enum DirectoryLimits {
-    public static let nodes = 1 << 14
-    public static let keyspaces = 100_000
+package enum DirectoryLimits {
+    package static let nodes = 1 << 14
+    package static let keyspaces = 100_000
     /// It leaves room for the numbers in the names of the keyspace's groups.
     package static let keyspaceNameBytes: Int = 96
-    public static let groups = 1 << 20
+    package static let groups = 1 << 20
     /// How many removed groups are remembered while a node is away. Beyond this, the oldest is forgotten.
-    public static let removedGroups = 1 << 20
+    package static let removedGroups = 1 << 20
     /// How many names of keyspaces may be blocked by a `Deletion`.
     static let deletions: Int = 100_000
-    public static let runningPlans = 1_024
+    package static let runningPlans = 1_024
     /// How many finished plans are remembered. Beyond this, the oldest is forgotten when a plan
     /// begins.
-    public static let endedPlans = 1_024
-    public static let addressBytes = 256
-    public static let datacenterBytes = 64
-    public static let messageBytes = 1_024
+    package static let endedPlans = 1_024
+    package static let addressBytes = 256
+    package static let datacenterBytes = 64
+    package static let messageBytes = 1_024
 }

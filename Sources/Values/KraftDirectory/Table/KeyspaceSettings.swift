@@ -156,11 +156,11 @@ extension KeyspaceSettings: BinaryCodable {
 }
 
 /// The description of a keyspace to create: its name, its settings and its first groups.
-public struct NewKeyspace: Hashable, Sendable {
+package struct NewKeyspace: Hashable, Sendable {
     var record: KeyspaceRecord
     var groups: [GroupDescriptor]
 
-    public var name: GroupName { record.name }
+    package var name: GroupName { record.name }
 
     /// Describes a keyspace.
     ///
@@ -168,7 +168,8 @@ public struct NewKeyspace: Hashable, Sendable {
     ///   - name: The keyspace's name.
     ///   - first: The initial router. Its groups must have names such as `name.1`.
     ///   - settings: The overrides of the cluster's policy.
-    public init(_ name: GroupName, first: Router, settings: KeyspaceSettings = KeyspaceSettings()) {
+    package init(_ name: GroupName, first: Router, settings: KeyspaceSettings = KeyspaceSettings())
+    {
         record = KeyspaceRecord(name, kind: first.kind, placement: first.placement)
         record.settings = settings
         groups = first.parts.map { GroupDescriptor($0.group, part: $0.part) }
@@ -183,13 +184,13 @@ public struct NewKeyspace: Hashable, Sendable {
 }
 
 extension NewKeyspace: BinaryCodable {
-    public func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         record.encode(into: &writer)
         record.settings.encode(into: &writer)
         writer.write(list: groups) { $1.encode(into: &$0) }
     }
 
-    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         record = try KeyspaceRecord(from: &reader)
         record.settings = try KeyspaceSettings(from: &reader)
         groups = try reader.readList(upTo: DirectoryLimits.groups) {

@@ -5,67 +5,67 @@ import RaftCore
 // stores the table's version that last changed it, so that a node can fetch only newer rows.
 
 /// A node of the cluster. Its record remains for a while after it has left.
-public struct NodeRecord: Hashable, Sendable {
-    public var id: NodeID
+package struct NodeRecord: Hashable, Sendable {
+    package var id: NodeID
     /// The address of its peer port, as `host:port`.
-    public var address: String
+    package var address: String
     /// The address of its HTTP port; empty if it has none.
-    public var http: String
+    package var http: String
     /// Empty if the node wasn't given a datacenter.
-    public var datacenter: String
-    public var mode = NodeMode.active
+    package var datacenter: String
+    package var mode = NodeMode.active
     /// The version of the table that brought the last change.
-    public internal(set) var version = Epoch(0)
+    package internal(set) var version = Epoch(0)
 
-    public init(_ id: NodeID, address: String, http: String = "", datacenter: String = "") {
+    package init(_ id: NodeID, address: String, http: String = "", datacenter: String = "") {
         (self.id, self.address, self.http, self.datacenter) = (id, address, http, datacenter)
     }
 }
 
 /// A named set of keys that several groups serve.
-public struct KeyspaceRecord: Hashable, Sendable {
-    public var name: GroupName
-    public var kind: Router.Kind
+package struct KeyspaceRecord: Hashable, Sendable {
+    package var name: GroupName
+    package var kind: Router.Kind
     /// How keys are mapped to positions. Nil for a custom router, whose groups own no intervals.
-    public var placement: KeyPart.Placement?
-    public var settings = KeyspaceSettings()
+    package var placement: KeyPart.Placement?
+    package var settings = KeyspaceSettings()
     /// What the keyspace's machine declares.
     package var partitionKey: PartitionKey = .undeclared
     /// The epoch at which the keyspace's first groups began. It tells keyspaces of the same name
     /// apart.
-    public internal(set) var firstEpoch = Epoch.first
-    public internal(set) var version = Epoch(0)
+    package internal(set) var firstEpoch = Epoch.first
+    package internal(set) var version = Epoch(0)
 
-    public init(_ name: GroupName, kind: Router.Kind, placement: KeyPart.Placement?) {
+    package init(_ name: GroupName, kind: Router.Kind, placement: KeyPart.Placement?) {
         (self.name, self.kind, self.placement) = (name, kind, placement)
     }
 }
 
 /// A group as the directory lists it. Its members and its leader aren't stored here.
-public struct GroupRecord: Hashable, Sendable {
-    public var name: GroupName
-    public var id: GroupID
+package struct GroupRecord: Hashable, Sendable {
+    package var name: GroupName
+    package var id: GroupID
     /// Tells apart the groups that use the same name one after another.
-    public var incarnation: UInt64
+    package var incarnation: UInt64
     /// Nil for a single group, which belongs to no keyspace.
-    public var keyspace: GroupName?
+    package var keyspace: GroupName?
     /// The keys that the group owned at `epoch`. Nil outside keyspaces and with custom routers.
-    public var part: KeyPart?
-    public var epoch: Epoch
+    package var part: KeyPart?
+    package var epoch: Epoch
     /// The group was created by an operator or with its keyspace, or an operator has set where its
     /// keys begin. Placement doesn't merge a pinned group away.
-    public var isPinned: Bool
+    package var isPinned: Bool
     /// How many replicas the group should have.
-    public var copies: Int
+    package var copies: Int
     /// The leader preference: the datacenter of the group's clients. Empty if none was set.
-    public var home = ""
+    package var home = ""
     /// The nodes that must create the group. The list is cleared only once all members have the
     /// group, because only a leader invites other replicas, and electing a leader may need those
     /// replicas.
-    public internal(set) var founders: [NodeID] = []
+    package internal(set) var founders: [NodeID] = []
     /// An operator has chosen the group's nodes, so its replicas move only if they must.
-    public internal(set) var isAnchored = false
-    public internal(set) var version = Epoch(0)
+    package internal(set) var isAnchored = false
+    package internal(set) var version = Epoch(0)
 
     package var claim: Claim? { part.map { Claim(group: name, epoch: epoch, part: $0) } }
 
@@ -91,10 +91,10 @@ public struct GroupRecord: Hashable, Sendable {
 
 /// The tombstone of a removed group. Nodes may delete the replicas of such a group. They must keep
 /// a group that is merely unlisted, because it may be newer than their table.
-public struct RemovedGroup: Hashable, Sendable {
-    public var id: GroupID
-    public var name: GroupName
-    public internal(set) var version = Epoch(0)
+package struct RemovedGroup: Hashable, Sendable {
+    package var id: GroupID
+    package var name: GroupName
+    package internal(set) var version = Epoch(0)
 }
 
 extension NodeRecord: Keyed { var key: NodeID { id } }
@@ -104,15 +104,15 @@ extension RemovedGroup: Keyed { var key: GroupID { id } }
 
 /// A group's descriptor: its name, id, epoch and keys. It describes an existing group or a group to
 /// create.
-public struct GroupDescriptor: Hashable, Sendable {
-    public var name: GroupName
+package struct GroupDescriptor: Hashable, Sendable {
+    package var name: GroupName
     /// Nil for a group that doesn't exist yet: the directory hands out an id.
-    public var id: GroupID?
-    public var incarnation: UInt64
-    public var epoch: Epoch
-    public var part: KeyPart?
+    package var id: GroupID?
+    package var incarnation: UInt64
+    package var epoch: Epoch
+    package var part: KeyPart?
 
-    public init(
+    package init(
         _ name: GroupName, id: GroupID? = nil, incarnation: UInt64 = 0, epoch: Epoch = .first,
         part: KeyPart? = nil
     ) {

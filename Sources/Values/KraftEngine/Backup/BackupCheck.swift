@@ -2,16 +2,16 @@ import KraftRouting
 import RaftCore
 
 /// What `BackupCheck` has found out about a valid backup file.
-public struct BackupFacts: Hashable, Sendable {
-    public var name: SnapshotName
-    public var owner: SnapshotOwner
-    public var byteCount: UInt64
+package struct BackupFacts: Hashable, Sendable {
+    package var name: SnapshotName
+    package var owner: SnapshotOwner
+    package var byteCount: UInt64
     /// XXH3 of the whole file.
-    public var checksum: UInt64
+    package var checksum: UInt64
     /// The file has `EngineState.earlyVersion`, so the node that wrote it hashed whole keys.
     package var isEarly = false
 
-    public init(name: SnapshotName, owner: SnapshotOwner, byteCount: UInt64, checksum: UInt64) {
+    package init(name: SnapshotName, owner: SnapshotOwner, byteCount: UInt64, checksum: UInt64) {
         (self.name, self.owner) = (name, owner)
         (self.byteCount, self.checksum) = (byteCount, checksum)
     }
@@ -19,17 +19,17 @@ public struct BackupFacts: Hashable, Sendable {
 
 /// Verifies one file of a backup, which is the snapshot of one group, without loading it into a
 /// state machine. Pass all its bytes to `add`, and then call `finish`.
-public struct BackupCheck: ~Copyable {
+package struct BackupCheck: ~Copyable {
     private var scan = SnapshotScan()
     private var checksum = RunningChecksum()
     private var byteCount: UInt64 = 0
 
-    public init() {}
+    package init() {}
 
     /// Checks the next bytes, split in any way.
     ///
     /// - Throws: `SnapshotDecoder.Damage` for bytes that no node could have written.
-    public mutating func add(_ bytes: UnsafeRawBufferPointer) throws(SnapshotDecoder.Damage) {
+    package mutating func add(_ bytes: UnsafeRawBufferPointer) throws(SnapshotDecoder.Damage) {
         try scan.receive(bytes)
         checksum.add(bytes)
         byteCount += UInt64(bytes.count)
@@ -38,7 +38,7 @@ public struct BackupCheck: ~Copyable {
     /// Describes the file. Call this after the last bytes.
     ///
     /// - Throws: `SnapshotDecoder.Damage` if the file is incomplete or its engine state is invalid.
-    public func finish() throws(SnapshotDecoder.Damage) -> BackupFacts {
+    package func finish() throws(SnapshotDecoder.Damage) -> BackupFacts {
         guard scan.isWhole, let name = scan.name else {
             throw SnapshotDecoder.Damage(offset: byteCount, reason: "it ends too early")
         }

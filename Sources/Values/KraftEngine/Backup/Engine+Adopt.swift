@@ -11,11 +11,11 @@ import RaftCore
 /// or with the whole state.
 extension Engine {
     /// The name and owner that a snapshot must have for a group to adopt it.
-    public struct Adoption: Hashable, Sendable {
-        public var name: SnapshotName
-        public var owner: SnapshotOwner
+    package struct Adoption: Hashable, Sendable {
+        package var name: SnapshotName
+        package var owner: SnapshotOwner
 
-        public init(name: SnapshotName, owner: SnapshotOwner) {
+        package init(name: SnapshotName, owner: SnapshotOwner) {
             (self.name, self.owner) = (name, owner)
         }
     }
@@ -36,7 +36,7 @@ extension Engine {
     ///   twice.
     /// - Throws: `unavailable` if this node doesn't run or lead the group, `conflict` if the group
     ///   has other members or tracks its key ranges, `badRequest` if `index` is too high.
-    public mutating func adoption(
+    package mutating func adoption(
         of slot: GroupSlot, after index: LogIndex
     ) throws(KraftError) -> Adoption {
         try checkAdopter(slot)
@@ -84,7 +84,7 @@ extension Engine {
     ///
     /// - Throws: The same errors as `adoption`, and `conflict` if the group has changed since
     ///   `adoption` was called. Then nothing is changed.
-    public mutating func adopt(
+    package mutating func adopt(
         _ slot: GroupSlot, _ adoption: Adoption, byteCount: UInt64, now: Instant
     ) throws(KraftError) {
         try checkAdopter(slot)

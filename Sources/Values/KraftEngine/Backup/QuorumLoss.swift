@@ -6,30 +6,30 @@ import RaftCore
 ///
 /// `kraft-node recover` builds this from the log of a stopped node, so that the operator can choose
 /// a survivor before `QuorumRecovery` changes anything.
-public struct QuorumLoss: Sendable {
-    public var name: GroupName
-    public var node: NodeID
-    public var id: GroupID
+package struct QuorumLoss: Sendable {
+    package var name: GroupName
+    package var node: NodeID
+    package var id: GroupID
     /// According to the last configuration in its log.
-    public var members: [GroupStatus.Member]
+    package var members: [GroupStatus.Member]
     /// Members that the caller declared lost.
-    public var lost: [NodeID]
+    package var lost: [NodeID]
     /// Members other than this node that aren't lost. Even with this node they are no majority. If
     /// this node continues alone, their data no longer counts.
-    public var survivors: [NodeID]
+    package var survivors: [NodeID]
     /// The end of this replica's log. To compare survivors, look at this: the one with the highest
     /// term has the newest data, and if the terms are equal, the one with the highest index.
-    public var last: EntryPosition
+    package var last: EntryPosition
     /// Entries up to here are known to be committed, because this node has applied them. Later
     /// entries, up to `last`, may not be committed, but a recovery treats them as committed.
-    public var known: LogIndex
+    package var known: LogIndex
     /// The newest term that this replica knows. If it is higher than `last.term`, there was an
     /// election whose winner may have acknowledged writes that this replica never received.
-    public var term: Term
+    package var term: Term
     /// Whether the replica may have lost something it acknowledged.
-    public var isDamaged: Bool
+    package var isDamaged: Bool
     /// Why the group can't be recovered from this replica. Nil if it can.
-    public var blockingReason: String?
+    package var blockingReason: String?
 
     /// Assesses one replica.
     ///
@@ -38,7 +38,7 @@ public struct QuorumLoss: Sendable {
     /// - Parameter lost: Nodes that will never come back with their data.
     /// - Parameter acceptsDamage: Also accept a replica that may have lost something it
     ///   acknowledged.
-    public init(
+    package init(
         of group: LogReport.Group, on node: NodeID, lost: [NodeID], acceptsDamage: Bool = false
     ) {
         name = group.name

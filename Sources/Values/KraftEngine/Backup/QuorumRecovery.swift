@@ -13,20 +13,20 @@ import RaftCore
 /// written as a draft under another name. Then one batch removes the old group and gives the new
 /// one its name. Before that, the lost nodes are recorded as having left the cluster, so that they
 /// are told when they come back.
-public struct QuorumRecovery {
+package struct QuorumRecovery {
     /// Converts one snapshot in the node's folder into another one there, which must be durable
     /// under its name. Returns its size.
-    public typealias Transcode = (
+    package typealias Transcode = (
         _ from: SnapshotName, _ to: SnapshotName, _ owner: SnapshotOwner
     ) throws(KraftError) -> UInt64
 
     /// A group that was recovered.
-    public struct Recovered: Hashable, Sendable {
-        public var name: GroupName
-        public var oldID: GroupID
-        public var id: GroupID
-        public var incarnation: UInt64
-        public var last: EntryPosition
+    package struct Recovered: Hashable, Sendable {
+        package var name: GroupName
+        package var oldID: GroupID
+        package var id: GroupID
+        package var incarnation: UInt64
+        package var last: EntryPosition
     }
 
     /// Names of drafts start with this. No other group's name may.
@@ -60,7 +60,7 @@ public struct QuorumRecovery {
     /// - Parameter segmentSizeBytes: The size of the log's largest file.
     /// - Parameter seed: Seeds the random numbers in the names of files and in checksums.
     /// - Throws: The errors of log recovery.
-    public init(
+    package init(
         _ directory: inout some LogDirectory, owner: LogReport.Owner, segmentSizeBytes: Int,
         seed: UInt64
     ) throws(KraftError) {
@@ -90,7 +90,7 @@ public struct QuorumRecovery {
     // MARK: Steps
 
     /// Removes the drafts of interrupted recoveries.
-    public mutating func removeDrafts(
+    package mutating func removeDrafts(
         _ directory: inout some LogDirectory
     ) throws(KraftError) {
         for group in recovered.groups where QuorumRecovery.isDraft(group.name) {
@@ -101,7 +101,7 @@ public struct QuorumRecovery {
     }
 
     /// Removes nodes from the cluster. They will be refused and told why.
-    public mutating func leave(
+    package mutating func leave(
         _ nodes: [NodeID], _ directory: inout some LogDirectory
     ) throws(KraftError) {
         for node in nodes.sorted() where node != self.node {
@@ -143,7 +143,7 @@ public struct QuorumRecovery {
     ///
     /// - Throws: `notFound`, `conflict` if the new id is in use, `storage` if entries can't be
     ///   read, and the errors of `transcode`. After an error the group is unchanged.
-    public mutating func recover(
+    package mutating func recover(
         _ name: GroupName, _ directory: inout some LogDirectory, transcode: Transcode
     ) throws(KraftError) -> Recovered {
         guard let index = recovered.groups.firstIndex(where: { $0.name == name }) else {
@@ -276,7 +276,7 @@ public struct QuorumRecovery {
     /// to the group again, and then gets a new copy of the data.
     ///
     /// - Throws: `notFound` if the log has no such group.
-    public mutating func forget(
+    package mutating func forget(
         _ name: GroupName, _ directory: inout some LogDirectory
     ) throws(KraftError) {
         guard let index = recovered.groups.firstIndex(where: { $0.name == name }) else {

@@ -1,10 +1,10 @@
 import CKraftXXHash
 
 /// The XXH3 of bytes that arrive in parts. Equals the XXH3 of all bytes at once, with seed 0.
-public struct RunningChecksum: ~Copyable {
+package struct RunningChecksum: ~Copyable {
     private let state: OpaquePointer
 
-    public init() {
+    package init() {
         guard let state = XXH3_createState() else { fatalError("no memory for a checksum") }
         self.state = state
         XXH3_64bits_reset(state)
@@ -12,16 +12,16 @@ public struct RunningChecksum: ~Copyable {
 
     deinit { XXH3_freeState(state) }
 
-    public mutating func add(_ bytes: UnsafeRawBufferPointer) {
+    package mutating func add(_ bytes: UnsafeRawBufferPointer) {
         guard !bytes.isEmpty else { return }
         XXH3_64bits_update(state, bytes.baseAddress, bytes.count)
     }
 
     /// The checksum of all bytes so far.
-    public var value: UInt64 { XXH3_64bits_digest(state) }
+    package var value: UInt64 { XXH3_64bits_digest(state) }
 
     /// The checksum of these bytes.
-    public static func of(_ bytes: some Collection<UInt8>) -> UInt64 {
+    package static func of(_ bytes: some Collection<UInt8>) -> UInt64 {
         Array(bytes).withUnsafeBytes { LogFormat.checksum($0, seed: 0) }
     }
 }

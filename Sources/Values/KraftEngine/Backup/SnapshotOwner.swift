@@ -5,19 +5,19 @@ import RaftCore
 ///
 /// `SnapshotTranscoder` replaces them when a backup is restored into another group, or a group is
 /// recovered under a new id. Sessions and the state machine's data stay the same.
-public struct SnapshotOwner: Hashable, Sendable {
-    public var name: GroupName
+package struct SnapshotOwner: Hashable, Sendable {
+    package var name: GroupName
     /// Tells apart groups that have used this name one after another.
-    public var incarnation: UInt64
+    package var incarnation: UInt64
     /// The version of the group's key ranges. In a new owner, nil keeps the snapshot's epoch and
     /// key ranges.
-    public var epoch: Epoch?
+    package var epoch: Epoch?
     /// The configuration at the snapshot's last entry.
-    public var configuration: Raft.Configuration
+    package var configuration: Raft.Configuration
     /// What a new owner's machine declares. It counts only with an `epoch`.
     var partitionKey: PartitionKey = .undeclared
 
-    public init(
+    package init(
         name: GroupName, incarnation: UInt64, epoch: Epoch?, configuration: Raft.Configuration
     ) {
         self.name = name

@@ -7,14 +7,14 @@ import RaftCore
 ///
 /// A snapshot consists of a preamble with its name, the engine's own state of the group, and the
 /// state machine's data in pieces. The scan buffers at most one frame and the engine's state.
-public struct SnapshotScan {
+package struct SnapshotScan {
     /// Read from the first bytes; nil until they have arrived.
-    public private(set) var name: SnapshotName?
+    package private(set) var name: SnapshotName?
     /// The first bytes, until the preamble is complete.
     private var front: [UInt8] = []
     private var stream: SnapshotStream?
 
-    public init() {}
+    package init() {}
 
     /// Checks the next bytes.
     ///
@@ -22,7 +22,7 @@ public struct SnapshotScan {
     /// - Parameter visit: Gets each decoded item. The item's bytes are valid only during the call.
     /// - Throws: `SnapshotDecoder.Damage` if the bytes can't be part of a snapshot. The scan is
     ///   then unusable.
-    public mutating func receive(
+    package mutating func receive(
         _ bytes: UnsafeRawBufferPointer, visit: (SnapshotDecoder.Item) -> Void = { _ in }
     ) throws(SnapshotDecoder.Damage) {
         guard stream == nil else {
@@ -48,7 +48,7 @@ public struct SnapshotScan {
     }
 
     /// The snapshot has ended, and all of it is valid.
-    public var isWhole: Bool { stream?.isWhole ?? false }
+    package var isWhole: Bool { stream?.isWhole ?? false }
 
     /// The engine's own state, as far as it has arrived. Complete before the first piece.
     var engineState: [UInt8] { stream?.engineState ?? [] }
@@ -57,7 +57,7 @@ public struct SnapshotScan {
     /// arrived.
     ///
     /// - Throws: `SnapshotDecoder.Damage` if no node could have written the engine's state.
-    public func owner() throws(SnapshotDecoder.Damage) -> SnapshotOwner { try state().owner }
+    package func owner() throws(SnapshotDecoder.Damage) -> SnapshotOwner { try state().owner }
 
     func state() throws(SnapshotDecoder.Damage) -> EngineState {
         let state = name.flatMap { name in

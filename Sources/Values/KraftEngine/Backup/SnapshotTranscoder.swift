@@ -7,7 +7,7 @@ import RaftCore
 /// The state machine's data and the sessions stay the same. Only the snapshot's name and its
 /// `SnapshotOwner` (the group's name, epoch and members) change. Checks all input and writes new
 /// checksums.
-public struct SnapshotTranscoder {
+package struct SnapshotTranscoder {
     private var scan = SnapshotScan()
     private let owner: SnapshotOwner
     private var encoder: SnapshotEncoder
@@ -16,7 +16,7 @@ public struct SnapshotTranscoder {
 
     /// - Parameter name: The name of the new snapshot.
     /// - Parameter owner: The group that the new snapshot belongs to.
-    public init(into name: SnapshotName, owner: SnapshotOwner) {
+    package init(into name: SnapshotName, owner: SnapshotOwner) {
         precondition(
             owner.configuration.index <= name.position.index, "members of a later entry")
         self.owner = owner
@@ -24,16 +24,16 @@ public struct SnapshotTranscoder {
     }
 
     /// The name of the source snapshot, once its first bytes have arrived.
-    public var source: SnapshotName? { scan.name }
+    package var source: SnapshotName? { scan.name }
     /// The whole source has arrived and was valid, and the new snapshot is complete.
-    public var isWhole: Bool { hasEnded }
+    package var isWhole: Bool { hasEnded }
     /// The size of the output so far.
-    public var byteCount: UInt64 { encoder.byteCount }
+    package var byteCount: UInt64 { encoder.byteCount }
 
     /// Converts the next bytes, split in any way, and appends the result to `writer`.
     ///
     /// - Throws: `SnapshotDecoder.Damage` if the source isn't a valid snapshot.
-    public mutating func receive(
+    package mutating func receive(
         _ bytes: UnsafeRawBufferPointer, into writer: inout ByteWriter
     ) throws(SnapshotDecoder.Damage) {
         // Collect the pieces first, because the whole engine state must be known before the first

@@ -15,11 +15,11 @@ import RaftCore
 extension Engine {
     /// The format that the cluster uses, as far as this node knows. A kind of entry, record or part
     /// that is newer must not be written: see `require`.
-    public var format: FormatVersion { formats.inUse }
+    package var format: FormatVersion { formats.inUse }
 
     /// The nodes that keep the cluster from using `format`, ascending: they run an older version,
     /// or haven't been reached since this node started. Empty if it is used.
-    public func nodes(lagging format: FormatVersion) -> [NodeID] {
+    package func nodes(lagging format: FormatVersion) -> [NodeID] {
         guard formats.inUse < format else { return [] }
         let unmarked = links.peers.indices.filter { !links.roster[$0].hasLeft }.map {
             links.peers[$0]

@@ -119,7 +119,7 @@ extension Engine {
     package var differentlyFoundedNodes: [NodeID] { bootstrapMismatch.nodes.map { $0.node } }
 
     /// A node that was founded differently from this one; nil if none is known.
-    public var foundingConflict: FoundingConflict? {
+    package var foundingConflict: FoundingConflict? {
         guard let (node, founding, other) = bootstrapMismatch.nodes.first else { return nil }
         return FoundingConflict(
             own: bootEpochs.record.founding, other: founding, node: node, isOutvoted: isOutvoted,

@@ -22,7 +22,7 @@ extension Engine {
     /// - Throws: `conflict` if the group is already open or this node was removed from it,
     ///   `badRequest` unless the voters are 1 to 16 distinct known nodes that include this one,
     ///   `unavailable` if the node's log has failed.
-    public mutating func openGroup(
+    package mutating func openGroup(
         _ name: GroupName, voters: [NodeID], deadline: GroupTime? = nil, token: RequestToken,
         now: Instant
     ) throws(KraftError) -> GroupSlot {
@@ -211,11 +211,11 @@ extension Engine {
         return slot
     }
 
-    public func slot(of name: GroupName) -> GroupSlot? {
+    package func slot(of name: GroupName) -> GroupSlot? {
         groups.slot(named: name)
     }
 
-    public func slot(of id: GroupID) -> GroupSlot? {
+    package func slot(of id: GroupID) -> GroupSlot? {
         groups.slot(of: id)
     }
 
@@ -231,7 +231,7 @@ extension Engine {
     }
 
     /// All groups of the node, ascending.
-    public var slots: [GroupSlot] {
+    package var slots: [GroupSlot] {
         groups.slots.filter { groups.isLive($0) }
     }
 
@@ -269,7 +269,7 @@ extension Engine {
 
     /// Stops a group on this node: it doesn't lead, vote, store or apply until it is started again.
     /// Waiting requests are refused, or end with an unknown outcome.
-    public mutating func stopGroup(_ slot: GroupSlot, now: Instant) {
+    package mutating func stopGroup(_ slot: GroupSlot, now: Instant) {
         guard groups.isLive(slot), !groups[slot].isStopped else { return }
         groups[slot].raft.stepDown(now: now, effects: &raftEffects)
         absorb(slot, now: now)
@@ -280,7 +280,7 @@ extension Engine {
     /// Starts a stopped group. A group that had stopped serving because another group has its name
     /// serves again, unless the other group still exists. A group whose state machine has trapped
     /// applies the same command again.
-    public mutating func startGroup(_ slot: GroupSlot, now: Instant) {
+    package mutating func startGroup(_ slot: GroupSlot, now: Instant) {
         guard groups.isLive(slot) else { return }
         groups[slot].forgetDivision()
         resumeTrapped(slot)
@@ -300,7 +300,7 @@ extension Engine {
     /// Removes a group from this node. A tombstone stays while any node needs it, so that the next
     /// group of this name gets a higher incarnation. `token` completes when the tombstone is durable, but the slot is
     /// invalid at once. Refused with `conflict` if `mayRemove` is false.
-    public mutating func removeGroup(_ slot: GroupSlot, token: RequestToken, now: Instant) {
+    package mutating func removeGroup(_ slot: GroupSlot, token: RequestToken, now: Instant) {
         removeGroup(slot, isReplaced: false, token: token, now: now)
     }
 

@@ -44,7 +44,7 @@ extension Engine {
     }
 
     /// The state of a membership change, as far as this replica knows.
-    public func state(of change: EntryPosition, in slot: GroupSlot) -> ChangeState {
+    package func state(of change: EntryPosition, in slot: GroupSlot) -> ChangeState {
         if let end = ChangeState(of: change, in: groups[slot].endedChanges) { return end }
         let isHeld = groups[slot].raft.configurations.contains {
             $0.membership.goal?.change == change || $0.membership.finished?.change == change
@@ -58,7 +58,7 @@ extension Engine {
 
     /// The state of a change in a group that this node was removed from; nil unless this node saw
     /// the change end.
-    public func state(of change: EntryPosition, inFormer name: GroupName) -> ChangeState? {
+    package func state(of change: EntryPosition, inFormer name: GroupName) -> ChangeState? {
         ChangeState(of: change, in: tombstones.formerChanges(of: name))
     }
 

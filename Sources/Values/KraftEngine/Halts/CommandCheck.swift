@@ -3,7 +3,7 @@ import RaftCore
 
 /// Checks whether a type of state machine can decode a command. The leader checks this before a
 /// command goes into the log, because a replica halts at a committed command that it can't decode.
-public struct CommandCheck {
+package struct CommandCheck {
     private let type: any StateMachine.Type
     /// Replaces the state machine's own check in simulations.
     private let simulated: ((UnsafeRawBufferPointer) -> Bool)?
@@ -19,7 +19,7 @@ public struct CommandCheck {
     /// command, which may trap if another replica trapped at it.
     package var describe: (UnsafeRawBufferPointer) -> String
 
-    public init<Machine: StateMachine>(_ type: Machine.Type) { self.init(type, simulated: nil) }
+    package init<Machine: StateMachine>(_ type: Machine.Type) { self.init(type, simulated: nil) }
 
     /// For simulated programs that know fewer commands than the current one.
     package init<Machine: StateMachine>(
@@ -169,7 +169,7 @@ struct CommandChecks {
 extension Engine {
     /// From now on, this node refuses commands that the group's state machine can't decode when it
     /// leads the group.
-    public mutating func checkCommands(of slot: GroupSlot, by check: CommandCheck) {
+    package mutating func checkCommands(of slot: GroupSlot, by check: CommandCheck) {
         checks.set(check, of: slot)
     }
 

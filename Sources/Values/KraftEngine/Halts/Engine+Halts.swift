@@ -62,7 +62,7 @@ extension Engine {
     /// Reports that the previous process trapped while it applied this entry of the group. The
     /// engine doesn't apply the group until `startGroup`, so that the node can serve its other
     /// groups. Call this right after `openGroup`.
-    public mutating func haltTrapped(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
+    package mutating func haltTrapped(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
         // A snapshot already covers the command, so this replica won't apply it again.
         if let snapshot = groups[slot].snapshot, snapshot.name.position.index >= index { return }
         let halt = Halt(cause: .trapped, index: index, command: checks.name(slot))

@@ -374,7 +374,7 @@ extension Engine {
     /// The group must stay until a majority has the first state of its latest child, because any
     /// replica may have to repeat the split. It must also stay while keys move to or from another
     /// group, because that group waits for this one.
-    public func mayRemove(_ slot: GroupSlot) -> Bool { mayRemove(slot, isReplaced: false) }
+    package func mayRemove(_ slot: GroupSlot) -> Bool { mayRemove(slot, isReplaced: false) }
 
     /// Like `mayRemove(_:)`, for a caller that may know that the group is obsolete.
     ///
@@ -396,7 +396,7 @@ extension Engine {
     }
 
     /// The keys that the group owns, and its epoch. Nil if it doesn't keep track of them.
-    public func owned(_ slot: GroupSlot) -> (part: KeyPart, epoch: Epoch)? {
+    package func owned(_ slot: GroupSlot) -> (part: KeyPart, epoch: Epoch)? {
         groups[slot].keyRange.map {
             (checks.withFunction($0.descriptor.owned, slot), $0.descriptor.epoch)
         }
@@ -404,7 +404,7 @@ extension Engine {
 
     /// Whether the group serves a request that was routed at the epoch `route`, which is nil for a
     /// request without a router. For reads that don't go through the engine.
-    public func serves(_ route: Epoch?, _ slot: GroupSlot) -> Bool {
+    package func serves(_ route: Epoch?, _ slot: GroupSlot) -> Bool {
         groups[slot].routes.contains(route?.rawValue ?? 0)
     }
 

@@ -236,7 +236,7 @@ extension Engine {
     /// told at once.
     ///
     /// - Throws: `configuration` for more than 256 bytes.
-    public mutating func setInfo(_ info: String) throws(KraftError) {
+    package mutating func setInfo(_ info: String) throws(KraftError) {
         guard info.utf8.count <= Hello.infoLimit else {
             throw KraftError(.configuration, "info: must have at most \(Hello.infoLimit) bytes")
         }

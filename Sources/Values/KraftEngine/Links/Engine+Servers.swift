@@ -5,7 +5,7 @@ import RaftCore
 /// their own. Received messages appear in `Effects.serverMessages`.
 extension Engine {
     /// The largest message in bytes. A larger one would delay heartbeats for too long.
-    public static let serverMessageSizeLimit = 8 << 20
+    package static let serverMessageSizeLimit = 8 << 20
     /// Further messages are refused while more than this is queued for a peer.
     private static let serverQueueLimit = 16 << 20
 
@@ -14,7 +14,7 @@ extension Engine {
     ///
     /// - Returns: False if the message can't be sent: it is too large, there is no connection, or
     ///   too much is queued.
-    public mutating func sendToServer(
+    package mutating func sendToServer(
         of node: NodeID, _ bytes: UnsafeRawBufferPointer
     ) -> Bool {
         guard !isFenced, bytes.count <= Engine.serverMessageSizeLimit,

@@ -9,7 +9,7 @@ import RaftCore
 /// more until it is restarted.
 extension Engine {
     /// The condition of the disk.
-    public var diskCondition: DiskCondition {
+    package var diskCondition: DiskCondition {
         if isFenced { return .failed }
         if disk.isOutOfSpace { return .full }
         if disk.isStalled { return .stalled }

@@ -204,7 +204,7 @@ extension Engine {
     }
 
     /// The log can't continue until its next segment has been prepared.
-    public var isWaitingForSegment: Bool { log.isWaitingForSegment }
+    package var isWaitingForSegment: Bool { log.isWaitingForSegment }
 
     // MARK: Reading back
 

@@ -2,11 +2,11 @@ import KraftRouting
 
 /// The log ids in the markers of a data folder and of its snapshot folder. They show whether both
 /// folders belong to the same log. An id is nil if its marker is missing, and 0 if it is illegible.
-public struct FolderMarks: Hashable, Sendable {
-    public var folder: UInt64?
-    public var snapshots: UInt64?
+package struct FolderMarks: Hashable, Sendable {
+    package var folder: UInt64?
+    package var snapshots: UInt64?
 
-    public init(folder: UInt64? = nil, snapshots: UInt64? = nil) {
+    package init(folder: UInt64? = nil, snapshots: UInt64? = nil) {
         (self.folder, self.snapshots) = (folder, snapshots)
     }
 }

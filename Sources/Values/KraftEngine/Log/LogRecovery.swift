@@ -46,12 +46,12 @@ struct RecoveredLog {
 }
 
 /// A position in a log that doesn't hold what was written there.
-public struct LogDamage: Hashable, Sendable {
-    public var segment: UInt64
+package struct LogDamage: Hashable, Sendable {
+    package var segment: UInt64
     /// The earliest offset that may be damaged.
-    public var offset: Int
+    package var offset: Int
     /// A human-readable reason.
-    public var reason: String
+    package var reason: String
 }
 
 /// Where the next batch of a log goes.

@@ -5,106 +5,106 @@ import RaftCore
 /// would see it. Tools get a report with `read`, which changes nothing on disk.
 ///
 /// The log consists of segment files. They hold batches of records from all groups of the node.
-public struct LogReport: Sendable {
+package struct LogReport: Sendable {
     /// In ascending order of number.
-    public var segments: [Segment] = []
+    package var segments: [Segment] = []
     /// Freed segments whose files still exist.
-    public var leftovers: [UInt64] = []
+    package var leftovers: [UInt64] = []
     /// The groups after the last readable record, in the order of their creation.
-    public var groups: [Group] = []
+    package var groups: [Group] = []
     /// The log's owner, according to the first readable segment header.
-    public var owner: Owner?
+    package var owner: Owner?
     /// Positions where acknowledged records may be lost. A node that starts on this log needs help
     /// from other nodes. Empty if the log is sound.
-    public var damages: [Damage] = []
+    package var damages: [Damage] = []
     /// What follows the last complete batch: an interrupted write, or one that is in progress right
     /// now. It was never acknowledged. The node drops it when it starts.
-    public var tornTail: Place?
+    package var tornTail: Place?
     /// Where the next batch goes.
-    public var end: Place
+    package var end: Place
     /// The sequence of the last complete batch; 0 for an empty log.
-    public var lastSequence: UInt64 = 0
+    package var lastSequence: UInt64 = 0
     /// How often a node has started on this folder, and the folder's random identifier.
-    public var bootCount: UInt64 = 0
-    public var store: UInt64 = 0
+    package var bootCount: UInt64 = 0
+    package var store: UInt64 = 0
 
-    public var isSound: Bool { damages.isEmpty }
+    package var isSound: Bool { damages.isEmpty }
 
     /// The node and the cluster that a log belongs to.
-    public struct Owner: Sendable, Hashable {
-        public var node: NodeID
-        public var clusterID: String
+    package struct Owner: Sendable, Hashable {
+        package var node: NodeID
+        package var clusterID: String
     }
 
     /// A byte offset in a segment file.
-    public struct Place: Sendable, Hashable {
-        public var segment: UInt64
-        public var offset: Int
+    package struct Place: Sendable, Hashable {
+        package var segment: UInt64
+        package var offset: Int
     }
 
     /// Something that the log should hold but doesn't.
-    public struct Damage: Sendable, Hashable {
+    package struct Damage: Sendable, Hashable {
         /// Where the damage begins, if known.
-        public var place: Place?
+        package var place: Place?
         /// Human-readable; names segment and offset.
-        public var reason: String
+        package var reason: String
 
-        public init(place: Place?, reason: String) { (self.place, self.reason) = (place, reason) }
+        package init(place: Place?, reason: String) { (self.place, self.reason) = (place, reason) }
     }
 
     /// One file of the log.
-    public struct Segment: Sendable {
-        public var number: UInt64
+    package struct Segment: Sendable {
+        package var number: UInt64
         /// The size of the file.
-        public var byteCount: Int
+        package var byteCount: Int
         /// Nil if the segment's header is damaged.
-        public var owner: Owner?
-        public var recordCount = 0
+        package var owner: Owner?
+        package var recordCount = 0
         /// Where its last complete batch ends; 4096 if there is none.
-        public var end = LogFormat.blockSize
+        package var end = LogFormat.blockSize
         /// What each group has in the segment, ascending by id. Group 0 is the node itself.
-        public var shares: [Share] = []
+        package var shares: [Share] = []
     }
 
     /// The records of one group in one segment.
-    public struct Share: Sendable {
-        public var group: GroupID
-        public var recordCount = 0
-        public var entryCount = 0
+    package struct Share: Sendable {
+        package var group: GroupID
+        package var recordCount = 0
+        package var entryCount = 0
         /// The size of the records, including headers.
-        public var byteCount = 0
+        package var byteCount = 0
     }
 
     /// One group's replica, as the log describes it.
-    public struct Group: Sendable {
+    package struct Group: Sendable {
         /// The group's id.
-        public var id: GroupID
+        package var id: GroupID
         /// The group's name.
-        public var name: GroupName
-        public var incarnation: UInt64
-        public var replica: ReplicaID
-        public var isWitness: Bool
+        package var name: GroupName
+        package var incarnation: UInt64
+        package var replica: ReplicaID
+        package var isWitness: Bool
         /// The group may have lost something, so it needs a new copy from other nodes.
-        public var isDamaged: Bool
+        package var isDamaged: Bool
         /// The range of entries in the log. There are none if `last` is before `first`.
-        public var first: LogIndex
+        package var first: LogIndex
         /// The index of the group's last entry in the log.
-        public var last: LogIndex
-        public var firstTerm: Term
-        public var lastTerm: Term
+        package var last: LogIndex
+        package var firstTerm: Term
+        package var lastTerm: Term
         /// The size of its entries' records, without overwritten ones.
-        public var byteCount: Int
+        package var byteCount: Int
         /// Where the group's first entry is. Its entries need nothing before that.
-        public var oldestEntry: Place?
+        package var oldestEntry: Place?
         /// The replica's current term, as the log records it.
-        public var term: Term
+        package var term: Term
         /// `.none` if it hasn't voted in `term`.
-        public var vote: NodeID
+        package var vote: NodeID
         /// According to the last configuration in its log, committed or not.
-        public var members: [GroupStatus.Member]
-        public var isJoint: Bool
+        package var members: [GroupStatus.Member]
+        package var isJoint: Bool
         /// The snapshot that the log refers to; nil if there is none.
-        public var snapshot: SnapshotReference?
+        package var snapshot: SnapshotReference?
         /// Like `members`, with everything needed to determine a majority.
         var membership: Membership
     }
@@ -120,7 +120,7 @@ extension LogReport {
     /// - Parameter directory: The log's files. They are only listed and loaded.
     /// - Throws: The directory's errors, and `storage` for a log of a newer format. Other problems
     ///   of the log are in the report.
-    public static func read(_ directory: inout some LogDirectory) throws(KraftError) -> LogReport {
+    package static func read(_ directory: inout some LogDirectory) throws(KraftError) -> LogReport {
         let numbers = try directory.segmentNumbers()
         let first = LogRecovery(firstSegment: numbers.first ?? 1)
         var reading = try LogReading.read(numbers, first, &directory)

@@ -16,7 +16,7 @@ extension Engine {
     /// The request is refused with `conflict` while another change is in progress that doesn't give
     /// way to it, or if no majority of the resulting voters is alive and up to date. It is refused
     /// with `badChange` if it doesn't fit the current members.
-    public mutating func changeMembers(
+    package mutating func changeMembers(
         _ slot: GroupSlot, _ change: MembershipChange, token: RequestToken, deadline: Instant,
         now: Instant
     ) {
@@ -30,7 +30,7 @@ extension Engine {
     /// Cancels a membership change that is still waiting for its added members to catch up.
     ///
     /// - Returns: False if the change is past that step, or if this node doesn't lead the group.
-    public mutating func giveUp(
+    package mutating func giveUp(
         _ change: EntryPosition, in slot: GroupSlot, now: Instant
     ) -> Bool {
         guard !isFenced, groups.isLive(slot), groups[slot].isRunning else { return false }

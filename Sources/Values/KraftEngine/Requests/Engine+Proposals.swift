@@ -17,7 +17,7 @@ extension Engine {
     ///
     /// - Parameter route: The epoch (version) of the group's key ranges by which the caller chose
     ///   this group. It is checked when the command is applied.
-    public mutating func propose(
+    package mutating func propose(
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, route: Epoch? = nil,
         token: RequestToken, deadline: Instant, now: Instant
     ) {

@@ -22,7 +22,7 @@ extension Engine {
     ///   from its lease.
     /// - Parameter route: The epoch (version) of the group's key ranges by which the caller chose
     ///   this group. It is checked when the read is answered.
-    public mutating func read(
+    package mutating func read(
         _ slot: GroupSlot, _ freshness: ReadFreshness = .linearizable, route: Epoch? = nil,
         token: RequestToken, deadline: Instant, now: Instant
     ) {
@@ -60,7 +60,7 @@ extension Engine {
     }
 
     /// False on a witness, whose state machine stays empty.
-    public func holdsData(_ slot: GroupSlot) -> Bool { !groups[slot].isWitness }
+    package func holdsData(_ slot: GroupSlot) -> Bool { !groups[slot].isWitness }
 
     /// Whether this node may answer for the group without asking others (dissertation section
     /// 6.4.1).

@@ -8,7 +8,7 @@ import RaftCore
 extension Engine {
     /// Transfers leadership to a voter (Raft dissertation, section 3.10). `token` completes when
     /// this node sees that voter lead. If this node doesn't lead, it asks the leader.
-    public mutating func transfer(
+    package mutating func transfer(
         _ slot: GroupSlot, to node: NodeID, token: RequestToken, deadline: Instant, now: Instant
     ) {
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }
@@ -95,7 +95,7 @@ extension Engine {
     /// Hands over all leaderships that others can take, before a shutdown. Each goes to the member
     /// that has most of the log, and among equals to the one with the lowest id. If that one fails,
     /// the next is tried. Also begins to save the states of the program's machines.
-    public mutating func handOver(now: Instant) {
+    package mutating func handOver(now: Instant) {
         if !isTransferringLeaderships { beginStop(now: now) }
         isTransferringLeaderships = true
         for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
@@ -112,7 +112,7 @@ extension Engine {
     }
 
     /// Whether this node still leads a group that it is handing over.
-    public var isHandingOver: Bool {
+    package var isHandingOver: Bool {
         guard isTransferringLeaderships else { return false }
         return groups.slots.contains { slot in
             groups.isLive(slot) && groups[slot].raft.isLeader && groups[slot].raft.isTransferring
@@ -124,7 +124,7 @@ extension Engine {
 extension Engine {
     /// Gives up leadership of a group without choosing a successor. Does nothing if this node
     /// doesn't lead it.
-    public mutating func stepDown(_ slot: GroupSlot, now: Instant) {
+    package mutating func stepDown(_ slot: GroupSlot, now: Instant) {
         guard !isFenced, groups.isLive(slot), groups[slot].raft.isLeader else { return }
         groups[slot].raft.stepDown(now: now, effects: &raftEffects)
         absorb(slot, now: now)
@@ -132,7 +132,7 @@ extension Engine {
 
     /// Forces an election in a group. Its leader steps down; any other replica campaigns even if
     /// there is a leader. Lease promises are still kept. False if this replica can't lead.
-    public mutating func forceElection(_ slot: GroupSlot, now: Instant) -> Bool {
+    package mutating func forceElection(_ slot: GroupSlot, now: Instant) -> Bool {
         guard !isFenced, groups.isLive(slot), groups[slot].isRunning, !groups[slot].isDamaged,
             !groups[slot].isRestoring, !groups[slot].isUnborn
         else { return false }
@@ -159,7 +159,7 @@ extension Engine {
     /// - Parameter priority: From 1 to 10 (the default). A replica with a lower priority campaigns
     ///   later, so that others win. With 0 it campaigns only if it is told to, or if nobody else is
     ///   elected.
-    public mutating func setPriority(_ slot: GroupSlot, _ priority: UInt8) {
+    package mutating func setPriority(_ slot: GroupSlot, _ priority: UInt8) {
         guard groups.isLive(slot) else { return }
         groups[slot].setElectionPriority(priority)
     }

@@ -13,7 +13,7 @@ extension Engine {
     ///
     /// - Throws: `conflict` if a node with this id is a member at another address, `bad_request`
     ///   for an invalid id or address, `unavailable` if a disk failure has stopped this node.
-    public mutating func join(
+    package mutating func join(
         _ node: NodeID, address: String, token: RequestToken, now: Instant
     ) throws(KraftError) {
         guard !isFenced else { throw KraftError(.unavailable, "the node is fenced") }
@@ -39,7 +39,7 @@ extension Engine {
     ///
     /// - Throws: `not_found` for a node that isn't a member, `unavailable` if a disk failure has
     ///   stopped this node.
-    public mutating func leave(
+    package mutating func leave(
         _ node: NodeID, token: RequestToken, now: Instant
     ) throws(KraftError) {
         guard !isFenced else { throw KraftError(.unavailable, "the node is fenced") }

@@ -18,7 +18,7 @@ extension Engine {
     /// applied. It ends as `forgotten` if `SessionTable` no longer has the sequence or its reply.
     /// The session doesn't remember a `staleRoute` refusal, so the caller may retry that command
     /// with the same sequence.
-    public mutating func propose(
+    package mutating func propose(
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session tag: SessionTag,
         route: Epoch? = nil, token: RequestToken, deadline: Instant, now: Instant
     ) {
@@ -31,7 +31,7 @@ extension Engine {
     /// Opens, touches or closes sessions of the group. Completes like a proposal, with an empty
     /// reply except for `touch`. Refused with `overloaded` if the group has the maximum number of
     /// sessions, and with `sessionTaken` or `sessionExpired` if the id is or was in use.
-    public mutating func changeSessions(
+    package mutating func changeSessions(
         _ slot: GroupSlot, _ change: SessionChange, token: RequestToken, deadline: Instant,
         now: Instant
     ) {
@@ -229,7 +229,7 @@ extension Engine {
     // MARK: Status
 
     /// The number of open sessions in a group, as far as this node has applied its log.
-    public func sessionCount(of slot: GroupSlot) -> Int {
+    package func sessionCount(of slot: GroupSlot) -> Int {
         groups[slot].sessions?.table.count ?? 0
     }
 

@@ -17,7 +17,7 @@ extension Engine {
     /// Takes a snapshot of a group's state on this node. Completes when the snapshot is durable and
     /// the log is compacted, with the snapshot's index. The reply is its size in bytes (8 bytes).
     /// If there already is a snapshot of the current state, completes at once with that one.
-    public mutating func snapshot(
+    package mutating func snapshot(
         _ slot: GroupSlot, token: RequestToken, deadline: Instant, now: Instant
     ) {
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }

@@ -105,7 +105,7 @@ extension Engine {
 
     /// Whether the machine is being restored from a snapshot, or couldn't be. Nobody else may
     /// access it in that state.
-    public func isRestoring(_ slot: GroupSlot) -> Bool {
+    package func isRestoring(_ slot: GroupSlot) -> Bool {
         return groups[slot].restoring != nil || groups[slot].restoreFailure != nil
             || groups[slot].isStateAwaited
     }

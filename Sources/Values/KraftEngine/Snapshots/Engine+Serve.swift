@@ -19,7 +19,7 @@ extension Engine {
     /// Changes `Snapshots.migrationBytesPerSecond`, the rate limit for moving replicas.
     ///
     /// - Throws: `configuration` if the rate is below half of `chunkSizeBytes`.
-    public mutating func limitMigrations(bytesPerSecond: Int) throws(KraftError) {
+    package mutating func limitMigrations(bytesPerSecond: Int) throws(KraftError) {
         try limits.checkMigrations(bytesPerSecond: bytesPerSecond)
         snapshots.serves.limitMigrations(bytesPerSecond: bytesPerSecond)
     }

@@ -80,19 +80,19 @@ enum SnapshotFormat {
 /// Call `begin` with the engine's own state of the group, `piece` for each chunk of the state
 /// machine's data, and then `end`. Each call appends bytes to `writer`, which the caller writes to
 /// the file in order. `SnapshotDecoder` reads the file.
-public struct SnapshotEncoder: Sendable {
+package struct SnapshotEncoder: Sendable {
     private let name: SnapshotName
     private var offset: UInt64 = 0
     private var pieceCount: UInt64 = 0
     private var pieceBytes: UInt64 = 0
 
-    public init(name: SnapshotName) { self.name = name }
+    package init(name: SnapshotName) { self.name = name }
 
     /// The size of the file so far.
-    public var byteCount: UInt64 { offset }
+    package var byteCount: UInt64 { offset }
 
     /// Appends everything that comes before the machine's pieces.
-    public mutating func begin(engineState: [UInt8], into writer: inout ByteWriter) {
+    package mutating func begin(engineState: [UInt8], into writer: inout ByteWriter) {
         writer.write(raw: SnapshotFormat.preamble(name))
         offset = UInt64(SnapshotFormat.preambleSize)
         engineState.withUnsafeBytes { state in
@@ -107,10 +107,10 @@ public struct SnapshotEncoder: Sendable {
     }
 
     /// The longest allowed piece: 1 MiB, plus room for what a machine adds around it.
-    public static var pieceSizeLimitBytes: Int { SnapshotFormat.payloadSizeLimitBytes }
+    package static var pieceSizeLimitBytes: Int { SnapshotFormat.payloadSizeLimitBytes }
 
     /// Appends one piece of the machine's state, of at most `pieceSizeLimitBytes`.
-    public mutating func piece(_ bytes: UnsafeRawBufferPointer, into writer: inout ByteWriter) {
+    package mutating func piece(_ bytes: UnsafeRawBufferPointer, into writer: inout ByteWriter) {
         precondition(bytes.count <= SnapshotEncoder.pieceSizeLimitBytes, "a piece is too long")
         pieceCount += 1
         pieceBytes += UInt64(bytes.count)
@@ -118,7 +118,7 @@ public struct SnapshotEncoder: Sendable {
     }
 
     /// Appends the end frame. Nothing may follow.
-    public mutating func end(into writer: inout ByteWriter) {
+    package mutating func end(into writer: inout ByteWriter) {
         withUnsafeBytes(of: (pieceCount.littleEndian, pieceBytes.littleEndian)) { counts in
             frame(.end, counts, &writer)
         }

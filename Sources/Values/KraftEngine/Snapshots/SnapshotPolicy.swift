@@ -35,7 +35,7 @@ public struct SnapshotPolicy: Hashable, Sendable {
 
 extension Engine {
     /// Sets a group's own policy on this node. Nil: use the configuration's.
-    public mutating func setSnapshotPolicy(_ slot: GroupSlot, _ policy: SnapshotPolicy?) {
+    package mutating func setSnapshotPolicy(_ slot: GroupSlot, _ policy: SnapshotPolicy?) {
         guard groups.isLive(slot) else { return }
         var policy = policy
         if policy == nil, groups[slot].machine == .onDisk {

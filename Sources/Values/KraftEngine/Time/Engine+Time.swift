@@ -63,7 +63,7 @@ extension Engine {
 
     /// The current time of the group's clock, as far as this node knows. Never less than at the
     /// last entry applied here.
-    public func time(of slot: GroupSlot, now: Instant) -> GroupTime {
+    package func time(of slot: GroupSlot, now: Instant) -> GroupTime {
         max(groups[slot].time(at: now), clock.time(at: now))
     }
 
