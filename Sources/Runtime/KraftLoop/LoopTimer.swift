@@ -20,6 +20,8 @@ package final class LoopTimer: LoopResource {
         }
         self.timer = timer
         loop.adopt(self)
+        // libuv counts from the time that it has cached, which a long job leaves behind.
+        uv_update_time(loop.uv)
         uv_timer_start(timer, timerFired, interval, interval)
     }
 

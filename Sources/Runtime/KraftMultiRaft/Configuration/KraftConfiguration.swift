@@ -111,7 +111,8 @@ public struct KraftConfiguration: Sendable {
     /// The limit of inbound connections of each port. Further ones are closed on arrival, and so
     /// are those that would take the process's last file descriptors.
     public var inboundConnectionLimit = 1_024
-    /// Makes the transport between nodes. Nil means TCP on the node's own event loop.
+    /// Makes a new transport between nodes, each time that it is called. Nil means TCP on the node's
+    /// own event loop.
     public var makeTransport: (@Sendable () -> any Transport)?
     /// Dedicated event loops for some groups. All other groups share one.
     public var adapters: [Adapter] = []

@@ -106,7 +106,7 @@ package struct FormatProbe {
         return KraftError(
             .conflict,
             "node \(older.node) runs in format \(older.format), and this version works only with "
-                + "nodes in format \(FormatVersion.oldest). The data folder is unchanged, so the "
-                + "earlier version can start on it again. \(KraftError.upgradeRemedies)")
+                + "nodes in format \(FormatVersion.oldest). This start has left the data "
+                + "folder unchanged. \(KraftError.upgradeRemedies)")
     }
 }
