@@ -1,9 +1,8 @@
 import Foundation
 import Testing
 
-/// Replays the scripts in `Dialogues`. With `KRAFT_REWRITE_DIALOGUES=1`, it writes their traces anew; then
-/// look at what
-/// has changed.
+/// Replays the scripts in `Dialogues`. With `KRAFT_REWRITE_DIALOGUES=1`, it writes their traces anew;
+/// then look at what has changed.
 @Suite("Dialogues")
 struct DialogueTests {
     private static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()

@@ -4,12 +4,12 @@ import Testing
 /// Runs the programs in `Tests/Checks/Clients` with the packages that `make` has installed for them.
 private enum Python {
     static let root = URL(filePath: #filePath + "/../../../..").standardized.path
-    /// `make clients` sets it, and installs more.
+    /// `make release-checks ONLY=clients` sets it, and installs more.
     static let isThorough = ProcessInfo.processInfo.environment["KRAFT_ALL_CLIENTS"] != nil
     static let program = "\(root)/.build/\(isThorough ? "all-clients" : "clients")/bin/python"
 
     static func start(_ script: String, _ arguments: [String]) throws -> NodeProcess {
-        try #require(FileManager.default.fileExists(atPath: program), "run: make setup-clients")
+        try #require(FileManager.default.fileExists(atPath: program), "run: make setup-tests")
         return try NodeProcess(
             ["-B", "\(root)/Tests/Checks/Clients/\(script)"] + arguments, of: program)
     }

@@ -3,7 +3,8 @@ import KraftQueue
 import KraftVectors
 import Testing
 
-/// How much of each service's data has one position. `make restore-limits` sets the variable.
+/// How much of each service's data has one position. The release's check `restore-limits` sets the
+/// variable.
 private enum Scale {
     static let isFull = ProcessInfo.processInfo.environment["KRAFT_FULL_SIZE"] != nil
     /// Items have about 1 MiB, the most that each service takes. A queue holds 1 GiB.

@@ -28,7 +28,8 @@ struct GeneratedExpressionTests {
                 Issue.record(
                     """
                     seed \(seed), SQLite \(String(cString: sqlite3_libversion())): \(error)
-                    Replay it and print its SQL: make schemas FROM=\(seed) COUNT=1
+                    Replay it and print its SQL: KRAFT_SCHEMA_FROM=\(seed) KRAFT_SCHEMA_SEEDS=1 \
+                    make test ONLY=GeneratedExpression
                     """)
             }
         }

@@ -19,7 +19,8 @@ struct GeneratedSchemaTests {
                 Issue.record(
                     """
                     seed \(seed), SQLite \(version): \(error)
-                    Replay it and print its SQL: make schemas FROM=\(seed) COUNT=1
+                    Replay it and print its SQL: KRAFT_SCHEMA_FROM=\(seed) KRAFT_SCHEMA_SEEDS=1 \
+                    make test ONLY=GeneratedSchema
                     """)
                 failureCount += 1
                 if failureCount == Self.reportLimit { return }
