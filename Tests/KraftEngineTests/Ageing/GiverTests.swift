@@ -27,7 +27,10 @@ import Testing
         throws
     {
         for number in 1...Givers.limit { try take(from: number) }
-        #expect(!group.hasRoom(for: GroupID(9_999)))
+        var full = group
+        #expect(throws: Descriptor.Rejection.busy) {
+            try full.stage(0, of: GiverTests.id(9_999), stream: Term(1), at: full.epoch)
+        }
         try group.retireGivers(at: group.epoch)
         try take(from: 9_999)
         #expect(group.decline(GiverTests.id(1), at: .first) == .taken)

@@ -69,10 +69,6 @@ extension ProcessTests {
         @Test(arguments: ["manual", "automatic"])
         func `two of three nodes know that a service is unused`(placement: String) async throws {
             try await TestCluster.with(groups: 1, flags: ["--placement", placement]) { cluster in
-                try await waitFor("a format that has cuts") {
-                    let options = try ClusterOptions.parse(["--url", cluster.url(1)])
-                    return try await ClusterClient(options).knowsCuts
-                }
                 try cluster.kill9(3)
                 try await backUp(cluster, through: cluster.url(1), failsWith: nil)
                 #expect(try await cluster.queueGroups().isEmpty)
