@@ -21,6 +21,8 @@ extension NodeRecordFile {
         defer { lock.release() }
         // A node that has ended before it wrote the record has no groups.
         guard var record = try read() else { return }
+        // Release 0.2.0 can't read the new record, so a full disk must end the start before this.
+        try LogFolder.checkSpaceToConvert(directory)
         record.routing = record.routing?.withWholeKeys
         record.placement = .manual
         try write(record)

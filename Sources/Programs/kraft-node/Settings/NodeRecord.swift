@@ -159,32 +159,12 @@ struct NodeRecordFile {
             "its file 'routing' is missing, which --join would get from another node")
     }
 
-    /// Writes and syncs a new file, renames it into place and syncs the folder. This process must
-    /// hold the folder's lock.
+    /// Replaces the file durably and in one step. This process must hold the folder's lock.
     func write(_ record: NodeRecord) throws(KraftError) {
-        do {
-            let draft = path + ".new"
-            guard
-                FileManager.default.createFile(
-                    atPath: draft, contents: Data(record.text.utf8),
-                    attributes: [.posixPermissions: 0o600])
-            else { throw CocoaError(.fileWriteUnknown) }
-            try NodeRecordFile.sync(draft)
-            guard rename(draft, path) == 0 else {
-                throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO)
-            }
-            try NodeRecordFile.sync(directory)
+        do throws(LoopError) {
+            try Folder(directory).replace(NodeRecordFile.fileName, by: Array(record.text.utf8))
         } catch {
-            throw KraftError(.storage, "\(path): \(error)")
-        }
-    }
-
-    private static func sync(_ path: String) throws {
-        let descriptor = open(path, O_RDONLY)
-        guard descriptor >= 0 else { throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO) }
-        defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else {
-            throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO)
+            throw KraftError(.storage, error.description)
         }
     }
 }
