@@ -5,9 +5,10 @@ import KraftRouting
 ///
 /// A `SplittableStateMachine` can use it to implement `middle(of:)` and `borders(in:every:)`. The
 /// results are positions: the bytes by which keys are routed, either the key itself or its hash.
-package struct KeySample {
+@_documentation(visibility: internal)
+public struct KeySample {
     /// The number of keys that is enough for a sample. It is a guide, and isn't enforced.
-    package static let limit = 4_096
+    public static let limit = 4_096
 
     /// Ascending by position.
     private var points: [(position: [UInt8], byteCount: Int)] = []
@@ -16,7 +17,7 @@ package struct KeySample {
     ///
     /// - Parameter part: The set of keys to divide. Other keys are ignored.
     /// - Parameter fill: Calls `add` for each key, in any order, with the bytes that it stands for.
-    package init(of part: KeyPart, _ fill: (_ add: (UnsafeRawBufferPointer, Int) -> Void) -> Void) {
+    public init(of part: KeyPart, _ fill: (_ add: (UnsafeRawBufferPointer, Int) -> Void) -> Void) {
         var points = self.points
         fill { key, byteCount in
             // A key may be longer than the limit for a border between groups.
@@ -27,7 +28,7 @@ package struct KeySample {
     }
 
     /// The position that divides the data in half. Nil if everything is at one position.
-    package var middle: [UInt8]? {
+    public var middle: [UInt8]? {
         guard let first = points.first?.position else { return nil }
         let total = points.reduce(0) { $0 + $1.byteCount }
         var before = 0
@@ -40,7 +41,7 @@ package struct KeySample {
     }
 
     /// Positions with about this much data between them, ascending.
-    package func borders(every byteCount: Int) -> [[UInt8]] {
+    public func borders(every byteCount: Int) -> [[UInt8]] {
         var borders: [[UInt8]] = []
         var count = 0
         for (index, point) in points.enumerated() {
