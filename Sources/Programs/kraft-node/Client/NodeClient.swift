@@ -87,7 +87,7 @@ struct NodeClient {
                 if error?.code == "unavailable", !isQuiet, await isUnfounded(node) {
                     complaints.append(KraftError.unfoundedText)
                 }
-                if answer.status == 400 || error?.message == "no such path", !isQuiet,
+                if answer.status == 400, !isQuiet,
                     let reason = await NodeClient.reasonTooOld(of: node)
                 {
                     complaints.append(reason)

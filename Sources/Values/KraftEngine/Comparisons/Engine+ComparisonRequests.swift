@@ -44,7 +44,7 @@ struct ComparisonRequests: ~Copyable {
 /// covers, while its state machine has another name than its leader's, and after SQL writes while the
 /// nodes' versions of SQLite differ.
 ///
-/// A follower asks by sending its leader a `compare` message. Releases before format 6 ignore that.
+/// A follower asks by sending its leader a `compare` message.
 extension Engine {
     mutating func requestComparison(of slot: GroupSlot, now: Instant) {
         guard comparisons.pause > .zero, groups[slot].holders.count > 1 else { return }
