@@ -21,7 +21,9 @@ import Testing
 
             // The read ends when the node closes the connection.
             let answer: Data = try #require(try socket.readToEnd())
-            #expect(answer.range(of: Data(KraftError.upgradeRemedies.utf8)) != nil)
+            for remedy in ["Upgrade the client to 0.8.0", "stop all nodes and clients"] {
+                #expect(answer.range(of: Data(remedy.utf8)) != nil)
+            }
         }
     }
 }
