@@ -5,8 +5,8 @@ import KraftSQLite
 import KraftTokens
 import KraftVectors
 
-/// Reads the services that the release with format 4 has stored. One half of each is in snapshots or
-/// checkpoints, and the other in entries behind them.
+/// Reads the services that the release with format 4 has stored. One half of each is in snapshots
+/// or checkpoints, and the other in entries behind them.
 ///
 ///     votes    records, a split, transactions, and a backup
 ///     orders   SQLite, a split, and a backup
@@ -14,8 +14,8 @@ import KraftVectors
 ///     vectors  a collection with a graph and an index, and one that is sharded by a field
 ///     tokens   with and without prefixes and a lifetime, and revoked ones
 ///
-/// The groups' clocks go on while the data is stored. So the check accepts a lease that has run out,
-/// and a delay that has passed, but wants the jobs.
+/// The groups' clocks go on while the data is stored. So the check accepts a lease that has run
+/// out, and a delay that has passed, but wants the jobs.
 enum Format4 {
     private static let halves = 0..<2
     private static let names = ["ada", "max", "zoe"]

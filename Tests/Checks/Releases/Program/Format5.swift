@@ -4,8 +4,8 @@ import KraftQueue
 import KraftSQLite
 import KraftVectors
 
-/// Reads what the release with format 5 has stored in two halves. Nodes 1 and 2 have snapshots of the
-/// first half, and node 3 replays its whole log.
+/// Reads what the release with format 5 has stored in two halves. Nodes 1 and 2 have snapshots of
+/// the first half, and node 3 replays its whole log.
 ///
 ///     tally    a plain group with a session
 ///     bank     records with witnesses, an isolated prefix, transactions, and a backup

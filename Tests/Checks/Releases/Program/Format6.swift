@@ -4,9 +4,10 @@ import KraftQueue
 import KraftSQLite
 import KraftVectors
 
-/// Reads what the release with format 6 has stored. The writer ran the first version of a program, and
-/// then the second. Nodes 1 and 2 have snapshots from after the migrations. Node 3 has those of the
-/// planned stop, and replays the migrations. The check runs the second version, and then the third.
+/// Reads what the release with format 6 has stored. The writer ran the first version of a program,
+/// and then the second. Nodes 1 and 2 have snapshots from after the migrations. Node 3 has those of
+/// the planned stop, and replays the migrations. The check runs the second version, and then the
+/// third.
 ///
 ///     tally    a plain group with a migration and a session
 ///     bank     converted records, a changed rule, refused commands, keys that were written

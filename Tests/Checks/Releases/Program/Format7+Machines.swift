@@ -8,7 +8,8 @@ enum Refusal: Error, Codable, BinaryCodable, Equatable {
 }
 
 extension Format7 {
-    /// Counters, and holds that give their seat back to the counter `TENANT/seats` when they expire.
+    /// Counters, and holds that give their seat back to the counter `TENANT/seats` when they
+    /// expire.
     struct Shop: ExpiringStateMachine {
         enum Ending: Codable { case refund, renewal, failure }
         struct Entry: Codable, BinaryCodable {
@@ -128,7 +129,8 @@ extension Format7 {
 
     static let millennium = Duration.seconds(1_000 * 365 * 86_400)
 
-    /// An `advance` that moves the record `alarm` to `rung`. It is undone if another group has `rung`.
+    /// An `advance` that moves the record `alarm` to `rung`. It is undone if another group has
+    /// `rung`.
     struct Alarms: RecordStateMachine {
         var records = Records<GroupTime>()
 

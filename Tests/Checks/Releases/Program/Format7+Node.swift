@@ -38,7 +38,8 @@ extension Format7 {
 
     }
 
-    /// Moves all of a counter, which is raised by one after the closure's first read. Returns the amount.
+    /// Moves all of a counter, which is raised by one after the closure's first read. Returns the
+    /// amount.
     static func transferAfterStaleRead(
         from source: String, to target: String, in shop: Keyspace<Shop>
     )

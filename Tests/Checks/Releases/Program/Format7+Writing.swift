@@ -186,7 +186,8 @@ extension Format7 {
         try await Task.sleep(for: .milliseconds(300))
     }
 
-    /// Loses two nodes of three for good, and with them the directory. Returns the node that is left.
+    /// Loses two nodes of three for good, and with them the directory. Returns the node that is
+    /// left.
     private static func rebuildDirectory(in folder: String) async throws -> (
         node: KraftMultiRaft, shop: Keyspace<Shop>
     ) {
@@ -208,7 +209,8 @@ extension Format7 {
         return (survivor, shop)
     }
 
-    /// The lost nodes leave, and the rebuilt directory carries out a plan. Returns the running node.
+    /// The lost nodes leave, and the rebuilt directory carries out a plan. Returns the running
+    /// node.
     private static func writeRebuiltDirectory(to folder: String) async throws -> KraftMultiRaft {
         let (survivor, shop) = try await rebuildDirectory(in: folder)
         for lost: NodeID in [2, 3] {

@@ -2,8 +2,8 @@ import Kraft
 import KraftSQLite
 
 /// Reads closures, deadlines and deletions, as the releases from format 7 on have stored them. The
-/// writer makes the same calls twice, once for each half. Node 1 has snapshots from the very end, and
-/// node 2 from between the halves. Node 3 replays both halves.
+/// writer makes the same calls twice, once for each half. Node 1 has snapshots from the very end,
+/// and node 2 from between the halves. Node 3 replays both halves.
 ///
 ///     till     a plain group whose session remembers typed refusals
 ///     shop     closures, refused footprints, links by a command and by a query, reserved keys,

@@ -1,11 +1,12 @@
 import Kraft
 
 /// Reads what the rules for keys have left in logs of format 8. The writer asks for no snapshot, so
-/// nodes 1 and 2 replay the calls, and must judge them as they did. Node 3 has missed all of `links`,
-/// and gets those entries from the others.
+/// nodes 1 and 2 replay the calls, and must judge them as they did. Node 3 has missed all of
+/// `links`, and gets those entries from the others.
 ///
 ///     links     linked keys, a forced split, keys that were linked after it, and a backup
-///     walks     a range across a border that was walked in part, one that was refused, and a cleanup
+///     walks     a range across a border that was walked in part, one that was refused, and a
+///               cleanup
 ///     parts     a partition key under a hash router, a split, a closure, and a backup
 ///     credits   SQL with a partition key, and a backup
 ///     tenant-   a family with a living and a deleted keyspace
