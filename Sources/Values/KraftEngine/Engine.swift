@@ -144,10 +144,11 @@ package struct Engine: ~Copyable {
             &directory, node: configuration.node, clusterID: configuration.clusterID,
             limits: configuration.log, seed: dice.next(), newest: configuration.newestFormat,
             refusesOlderCluster: configuration.asksPeersBeforeRaising)
-        try parts.check(recovered, &directory)
+        try parts.check(recovered)
         try recovered.raise(
             in: &directory, node: configuration.node, clusterID: configuration.clusterID,
             limits: configuration.log, dice: &dice)
+        try parts.mark(recovered, in: &directory)
         self.configuration = configuration.fitted()
         self.wire = wire
         raftOptions = Raft.SharedOptions(configuration.raftOptions)

@@ -33,9 +33,8 @@ struct FolderParts {
         }
     }
 
-    /// Throws `storage` unless the folder and its snapshots belong to this log. Then writes the
-    /// marker files.
-    func check(_ log: RecoveredLog, _ directory: inout some LogDirectory) throws(KraftError) {
+    /// Throws `storage` unless the folder and its snapshots belong to this log.
+    func check(_ log: RecoveredLog) throws(KraftError) {
         guard let marks else { return }
         if !isNew {
             guard marks.folder ?? 0 == 0 || marks.folder == log.store else {
@@ -53,7 +52,11 @@ struct FolderParts {
                 throw .missingPart("its snapshots are missing")
             }
         }
-        try directory.mark(store: log.store)
+    }
+
+    /// Writes the marker files. Call this only after `check`.
+    func mark(_ log: RecoveredLog, in directory: inout some LogDirectory) throws(KraftError) {
+        if marks != nil { try directory.mark(store: log.store) }
     }
 }
 
