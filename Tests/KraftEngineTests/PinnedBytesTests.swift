@@ -18,10 +18,14 @@ struct PinnedBytesTests {
     }
 
     @Test("Messages and frames of format 3")
-    func wire() {
+    func wire() throws {
         var hello = WireSamples.hello
         hello.formats = FormatVersion(2)...FormatVersion(3)
-        let messages = WireSamples.messages.filter { $0[0] & 0x7F <= MessageTag.folders.rawValue }
+        var messages = WireSamples.messages.filter { $0[0] & 0x7F <= MessageTag.folders.rawValue }
+        // The pinned checksum includes message 19, which no node of format 8 sends.
+        let position = try #require(
+            messages.firstIndex { $0[0] == MessageTag.readIndexReply.rawValue })
+        messages.insert([19, 1, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0], at: position)
         let binding = ConnectionNonces(dialler: 1, acceptor: 2).fromDialler
         let frame = WireSamples.frame(.hello, hello.encodedAsInFormat3, binding: binding)
         #expect(checksum(messages) == 13_608_158_530_278_804_465)

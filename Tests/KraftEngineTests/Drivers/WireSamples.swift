@@ -34,8 +34,17 @@ enum WireSamples {
     static let sessionCommand = payload { writer in
         [5, 6].withUnsafeBytes { SessionEntry.write(tag, route: 0, $0, into: &writer) }
     }
+    /// Opens a session as formats 2 and 3 do.
+    static func oldOpening(_ session: SessionID, ttlMilliseconds: UInt64) -> [UInt8] {
+        var bytes = payload {
+            SessionEntry.write(.open(session, ttlMilliseconds: ttlMilliseconds), into: &$0)
+        }
+        bytes[SessionEntry.changeHeaderSize - 1] = 1
+        return bytes
+    }
+
     static let sessionChanges: [[UInt8]] = [
-        payload { SessionEntry.write(.open(tag.session, ttlMilliseconds: 5_000), into: &$0) },
+        oldOpening(tag.session, ttlMilliseconds: 5_000),
         payload { SessionEntry.write(.touch([tag.session, SessionID(78)]), into: &$0) },
         payload { SessionEntry.write(.close(tag.session), into: &$0) },
     ]

@@ -185,7 +185,7 @@ struct LogMigrationTests {
     }
 
     private var opening: [UInt8] {
-        stamped(0) { SessionEntry.write(.open(SessionID(7), ttlMilliseconds: 1_000), into: &$0) }
+        WireSamples.oldOpening(SessionID(7), ttlMilliseconds: 1_000)
     }
 
     @Test("A write that was refused because its session had expired stays refused")

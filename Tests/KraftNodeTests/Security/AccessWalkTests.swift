@@ -57,9 +57,9 @@ import Testing
             "DELETE /v1/cluster/migrations/7",
         ]
             + ["tokens", "groups"].map { "POST /v1/\($0) x" }
-            + "init join leave drain maintenance migrations rebalance policy backup reports rebuild-directory"
+            + "init join leave drain maintenance migrations rebalance policy backup rebuild-directory"
             .split(separator: " ").map { "POST /v1/cluster/\($0) x" }
-            + "transfer step-down elect snapshot accept-replay members replication home split merge move restore give sessions"
+            + "transfer step-down elect snapshot accept-replay members replication home split merge move restore"
             .split(separator: " ").map { "POST /v1/groups/none/\($0) x" },
     ]
 
