@@ -1,15 +1,6 @@
 /// A breadth-first search of a state space, for model checking in tests. It visits each reachable
-/// state once, and remembers the events that led there. The caller adds the successors of each
-/// state.
-///
-/// <!-- snippet: struct State: Hashable {} -->
-/// ```swift
-/// var search = StateSearch<State>()
-/// search.add(State(), after: nil, "")
-/// while let (state, place) = search.next() {
-///     // Add the states that can follow this one, with `after: place`.
-/// }
-/// ```
+/// state once, and remembers the events that led there. The caller adds the first state, and then
+/// the successors of each state that `next` returns.
 @usableFromInline package struct StateSearch<State: Hashable> {
     @usableFromInline struct Step {
         @usableFromInline let state: State
