@@ -93,7 +93,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
         let (slot, now) = (GroupSlot(rawValue: group.slot), host.now)
         guard case .read = call.attempt.work else {
             let fault = host.inspect { $0.fault(of: slot, for: .linearizable, now: now) }
-            return fault == .cutOff ? fault : nil
+            guard fault == .cutOff else { return nil }
+            // A node that was founded differently must answer `conflict`, as its engine does.
+            return host.inspect { $0.foundingConflict?.isOutvoted == true } ? nil : fault
         }
         guard call.attempt.consistency != .local else { return nil }
         if !stalled.isEmpty, let end = stalled[slot] {
