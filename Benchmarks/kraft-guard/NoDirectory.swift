@@ -4,7 +4,7 @@ import KraftEngine
 struct NoDirectory: LogDirectory {
     private var first: SegmentPreparation?
 
-    func segmentNumbers() -> [UInt64] { [] }
+    func segmentNumbers() -> [UInt64] { first.map { [$0.number] } ?? [] }
     func snapshotNames() -> [SnapshotName] { [] }
     func rewrite(segment number: UInt64, offset: Int, _ bytes: UnsafeRawBufferPointer) {}
     func sync() {}
