@@ -98,7 +98,8 @@ import Testing
     }
 
     @Test func `renewals that can wait share an entry's time, and get their own replies`() throws {
-        try SimulatedCluster.run(seed: 3) { cluster in
+        // A slow link would part the times at which the groups get the batch.
+        try SimulatedCluster.run(plan: "3 nodes=3 network=calm disk=calm clock=calm") { cluster in
             let locks = cluster.node(1).locks
             let batcher = RenewalBatcher(locks)
             var tokens: [UInt64] = []

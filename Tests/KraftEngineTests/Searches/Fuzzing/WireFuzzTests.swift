@@ -96,8 +96,9 @@ struct WireFuzzTests {
             var bytes = sound
             mutator.mutate(&bytes, others: [sound])
             guard let hello = bytes.withUnsafeBytes({ Hello.decode($0) }) else { return }
-            // What a later version adds stands behind.
-            if !bytes.starts(with: hello.encoded()) {
+            // What a later version adds stands behind. An older sender is refused, so only its name is read.
+            let isOlder = hello.formats.upperBound < .oldest
+            if !bytes.starts(with: isOlder ? hello.encoded().prefix(24) : hello.encoded()[...]) {
                 throw FuzzFinding("another hello", mutator.seed)
             }
             if hello.clusterID.utf8.count > Hello.clusterIDLimit
@@ -107,6 +108,9 @@ struct WireFuzzTests {
             }
             let rejection = hello.rejection(
                 node: 2, clusterID: "cluster", accepted: .oldest ... .newest, isPeer: { $0 == 1 })
+            if isOlder, rejection == nil {
+                throw FuzzFinding("an older hello passes", mutator.seed)
+            }
             if let rejection, rejection.utf8.count > 512 || !rejection.utf8.allSatisfy({ $0 < 127 })
             {
                 throw FuzzFinding("an objection that isn't for a log", mutator.seed)
