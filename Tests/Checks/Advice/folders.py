@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import time
 
 from kraft_cluster import expect, wait_until
 from site_under_test import flag_in, situation
@@ -110,6 +111,10 @@ def a_founder_that_has_missed_its_removal_joins(site):
     site.found()
     site.kill(3)
     site.shell("kraft-node member leave 3 --timeout 2m")
+    # Members dial a removed node to tell it, but only for five seconds after their next start.
+    for node in (1, 2):
+        site.restart(node)
+    time.sleep(6)
     site.start(3, join=1)
     flag_in(site.logged(3, "its folder has founded a cluster"), "--join")
     site.move_aside(3)
