@@ -81,8 +81,10 @@ CHECKS = {
         "scripts/setup python3-yaml iproute2 openssl && scripts/setup-peers kubernetes"
         " && scripts/upgrade --build $UPGRADE_FROM"
         " && git show $UPGRADE_FROM:Examples/Deployment/statefulset.yaml >.build/earlier.yaml"
+        " && git show $UPGRADE_FROM:Examples/Deployment/tls-patch.yaml >.build/earlier-patch.yaml"
         " && Tests/Checks/Deployment/statefulset.py $BIN --logs .build/statefulset"
-        f" --earlier-file .build/earlier.yaml --upgrade-from {EARLIER} $ARGS",
+        " --earlier-file .build/earlier.yaml --earlier-patch .build/earlier-patch.yaml"
+        f" --upgrade-from {EARLIER} $ARGS",
         "kraft-node",
     ),
     "tutorial": Check("make -s setup-tests && Tests/Checks/Tutorial/follow.py --cold"),

@@ -26,7 +26,8 @@ COPY --from=build /source/.build/kraft-node /usr/bin/kraft-node
 USER 10001:10001
 WORKDIR /var/lib/kraft
 VOLUME /var/lib/kraft
-# The peer port stays on loopback until --listen opens it.
+# The HTTP port is open, so the node starts only with an admin token: see README.md. The peer port
+# stays on loopback until --listen opens it.
 ENV KRAFT_DATA_DIR=/var/lib/kraft/data KRAFT_HTTP=:8001
 EXPOSE 7001 8001
 ENTRYPOINT ["kraft-node"]

@@ -1,5 +1,5 @@
 # Nodes on Kubernetes 1.31 or later. README.md says how to found, grow and shrink the cluster.
-# The ports have neither TLS nor tokens: see "Security" there.
+# The pods take their certificate and the admin token from the Secret `kraft`, so make that first.
 
 # Gives each pod a name. Nodes must find each other before they can become ready.
 apiVersion: v1
@@ -104,6 +104,15 @@ spec:
               value: /var/lib/kraft/data
             - name: KRAFT_LOG_FORMAT
               value: json
+            - {name: KRAFT_TLS_CERT, value: /etc/kraft/tls.crt}
+            - {name: KRAFT_TLS_KEY, value: /etc/kraft/tls.key}
+            - {name: KRAFT_TLS_CA, value: /etc/kraft/ca.crt}
+            - {name: KRAFT_ADMIN_TOKEN_FILE, value: /etc/kraft/admin-token}
+            # For preStop and `kubectl exec`. It has a key of its own, because admin-token has two
+            # lines while the token is replaced.
+            - name: KRAFT_TOKEN
+              valueFrom:
+                secretKeyRef: {name: kraft, key: command-token}
           # The first three pods found the cluster, and later ones join it. The command stays the
           # same for a node's whole life: with on-init, an empty volume never begins a cluster.
           command:
@@ -123,18 +132,18 @@ spec:
             - {name: http, containerPort: 8001}
           # A node with much data may take ten minutes to start.
           startupProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 300
           # Never /readyz: restarts don't bring a quorum back.
           livenessProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /healthz, port: http, scheme: HTTPS}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
@@ -168,6 +177,10 @@ spec:
               drop: [ALL]
           volumeMounts:
             - {name: data, mountPath: /var/lib/kraft}
+            - {name: secret, mountPath: /etc/kraft, readOnly: true}
+      volumes:
+        - name: secret
+          secret: {secretName: kraft}
   volumeClaimTemplates:
     - metadata:
         name: data

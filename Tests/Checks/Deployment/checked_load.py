@@ -27,6 +27,8 @@ class CheckedLoad:
         self.acknowledged = []
         self.latencies_seconds = []
         self.numbers = itertools.count()
+        # Whether the clients have yet to move to TLS and tokens.
+        self.is_plain = False
 
     @contextlib.contextmanager
     def running(self, allows_outage=False):
@@ -63,7 +65,7 @@ class CheckedLoad:
             return False
         pod, started = random.choice(pods), time.monotonic()
         body = value_of(key) if method == "PUT" else None
-        answer = pod.request(method, f"/v1/kv/{key}", body, seconds=REQUEST_SECONDS)
+        answer = pod.request(method, f"/v1/kv/{key}", body, self.is_plain, seconds=REQUEST_SECONDS)
         self.latencies_seconds.append(seconds := time.monotonic() - started)
         if answer.status == 200 and (method == "PUT" or answer.body == value_of(key)):
             return True

@@ -3,9 +3,9 @@
 
     Tests/Checks/Deployment/hosts.py BIN_FOLDER_OR_EXECUTABLE
 
-The hosts listen on all addresses and know each other only by names. The names resolve late, then
-slowly, then to other addresses. A fourth host joins, the cluster is backed up, the fourth is
-drained, and no write is lost. Then another cluster is founded with TLS, on IPv6 alone.
+The hosts listen on all addresses, with TLS and tokens, and know each other only by names. The names
+resolve late, then slowly, then to other addresses. A fourth host joins, the cluster is backed up,
+the fourth is drained, and no write is lost. Then another cluster is founded on IPv6 alone.
 Nothing outside the test's own namespaces is changed.
 """
 
@@ -13,6 +13,7 @@ import os
 import shutil
 import sys
 import time
+from functools import partial
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../scripts"))
@@ -22,7 +23,6 @@ from isolation import isolate
 from kraft_cluster import SCRIPT_SECONDS, Failure, Processes, expect, request, run, wait_until
 from name_server import NameServer
 from pods import (
-    ANY_CERTIFICATE,
     BRIDGE,
     BRIDGE_IPV6,
     PROBE,
@@ -60,7 +60,8 @@ class Scenario:
 
     def command(self, *arguments):
         url = f"{self.service}:{self.pods[0].ports['http']}"
-        return run("kraft-node", *arguments, "--url", url)
+        credentials = {"KRAFT_TLS_CA": "certs/ca.pem", "KRAFT_TOKEN": self.pods[0].token}
+        return run("kraft-node", *arguments, "--url", url, env=os.environ | credentials)
 
     def stop(self, pods):
         for pod in pods:
@@ -83,15 +84,16 @@ class Scenario:
             expect(200 <= answer.status < 300, f"{pod.name} takes a write, not {answer[:2]}")
             self.written[key] = value
 
-    def expect_all_writes(self, address):
+    def expect_all_writes(self, name, ask):
         for key, value in self.written.items():
-            answer = request(address, "GET", f"/v1/kv/{key}")[:2]
-            expect(answer == (200, value.encode()), f"{address} has {key}, not {answer}")
+            answer = ask("GET", f"/v1/kv/{key}")[:2]
+            expect(answer == (200, value.encode()), f"{name} has {key}, not {answer}")
 
     def names_resolve_late(self):
         expect("replicas" not in self.stateful_set["spec"], "applying the file deletes no pods")
         strategy = self.stateful_set["spec"].get("updateStrategy", {})
         expect(strategy.get("type") == "OnDelete", "applying the file restarts no pods")
+        create_secret()
         for _ in range(3):
             self.add_pod()
         first, missing = self.pods[0], f"{self.pods[1].name}.{self.service}"
@@ -161,7 +163,7 @@ class Scenario:
         default = "127.0.0.1:8001"
         wait_until("a node starts", lambda: request(default, "GET", "/readyz").status == 200)
         run("kraft-node", "restore", "--from", "backup")
-        self.expect_all_writes(default)
+        self.expect_all_writes("the restored node", partial(request, default))
         status = self.processes.stop("restored")
         expect(status == 0, f"the restored node ends with 0, not {status}")
 
@@ -173,7 +175,8 @@ class Scenario:
         self.wait_until_whole()
         for pod in self.pods:
             expect(pod.members()[fourth.number]["status"] == "left", f"{fourth.name} has left")
-            self.expect_all_writes(f"{pod.address}:{pod.ports['http']}")
+            self.expect_all_writes(pod.name, pod.request)
+            pod.expect_to_refuse_strangers()
 
     def a_drained_pod_is_not_ready(self):
         first, second, third = self.pods
@@ -190,16 +193,14 @@ class Scenario:
         command("plan", "cancel", plan)
         self.wait_until_whole()
 
-    def found_with_tls_on_ipv6(self):
+    def found_on_ipv6(self):
         self.stop(self.pods)
-        create_secret()
         if ipv6 := add_ipv6():
             self.name_server = NameServer(BRIDGE_IPV6)
         else:
             print("hosts: this system has no IPv6, so the pods keep IPv4")
         for pod in self.pods:
             shutil.rmtree(pod.volume)
-            pod.use_template(manifest.secured_stateful_set())
             pod.move(100 + pod.number, ipv6)
         self.publish_names()
         for pod in self.pods:
@@ -214,20 +215,20 @@ class Scenario:
             f"kraft-node kv get greeting --timeout 1m --url {last.name}.$DOMAIN:8001"
         )
         expect(value.strip() == "hello", f"{last.name} has the value, not {value}")
-        status = last.request("GET", "/v1/kv/greeting", tls=ANY_CERTIFICATE).status
-        expect(status == 401, f"a request without a token gets 401, not {status}")
+        last.expect_to_refuse_strangers()
 
 
 def create_secret():
     """Runs the README's commands, with a shell function in the place of kubectl."""
-    run("sh", "-ec", manifest.documented("kraft-node cert create"))
-    command = manifest.documented("kubectl create secret generic")
-    words = run("sh", "-ec", f'kubectl() {{ printf "%s\\n" "$@"; }}; {command}').splitlines()
+    commands = manifest.procedure("kubectl create secret")
+    run("sh", "-ec", f'kubectl() {{ printf "%s\\n" "$@" >arguments; }}\n{commands}')
+    words = Path("arguments").read_text().splitlines()
     folder = Path("secrets", words[3])
     folder.mkdir(parents=True)
     for word in words[4:]:
         flag, key, source = word.split("=", 2)
-        (folder / key).write_text(Path(source).read_text() if flag == "--from-file" else source)
+        expect(flag == "--from-file", f"{key} isn't in kubectl's arguments, which others can see")
+        shutil.copy(source, folder / key)
 
 
 def main():
@@ -247,7 +248,7 @@ def play(scenario):
         scenario.reconnect_with_a_slow_name_server, scenario.all_addresses_change,
         scenario.a_fourth_joins, scenario.the_fourth_moves, scenario.back_up_and_restore,
         scenario.drain_the_fourth, scenario.a_drained_pod_is_not_ready,
-        scenario.found_with_tls_on_ipv6,
+        scenario.found_on_ipv6,
     ]:
         name, started = step.__name__.replace("_", " "), time.monotonic()
         try:
@@ -260,7 +261,7 @@ def play(scenario):
         print(f"hosts: {name}: {time.monotonic() - started:.1f} s")
     print(
         "summary: hosts: the StatefulSet's pods with late, slow and changing names: "
-        f"join, backup, drain, TLS; {len(scenario.written)} writes, 0 lost"
+        f"TLS, join, backup, drain, IPv6; {len(scenario.written)} writes, 0 lost"
     )
 
 

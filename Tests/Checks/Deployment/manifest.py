@@ -1,4 +1,4 @@
-"""Reads what Examples/Deployment ships: the StatefulSet, its patch, and the README's commands."""
+"""Reads what Examples/Deployment ships: the StatefulSet and the README's commands."""
 
 from pathlib import Path
 
@@ -15,20 +15,6 @@ FOLDER = Path(__file__).resolve().parents[3] / "Examples/Deployment"
 def stateful_set():
     items = yaml.safe_load_all((FOLDER / "statefulset.yaml").read_text())
     return next(item for item in items if item["kind"] == "StatefulSet")
-
-
-def secured_stateful_set():
-    return merged(stateful_set(), yaml.safe_load((FOLDER / "tls-patch.yaml").read_text()))
-
-
-def merged(base, patch):
-    """Merges as `kubectl patch` does, for lists whose items have names."""
-    if isinstance(base, dict):
-        return base | {key: merged(base.get(key), value) for key, value in patch.items()}
-    if isinstance(base, list):
-        by_name = [{item["name"]: item for item in items} for items in (base, patch)]
-        return list(merged(*by_name).values())
-    return patch
 
 
 def procedure(part):

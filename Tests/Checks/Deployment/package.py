@@ -127,6 +127,10 @@ def check_service(service):
 
 def check_three_node_settings(service):
     """The lines that the settings offer for three nodes work, and start without a quorum."""
+    run("sh", "-ec", """
+        kraft-node cert create --to /run/certs --nodes 1,2,3
+        cd /run/certs
+        install -o kraft -m 400 -t /etc/kraft ca.pem admin-token node-1.pem node-1-key.pem""")
     with open(SETTINGS) as file:
         text = file.read()
     offered = text[text.index("# id: 1") : text.index("#\n# A later node")].replace("# ", "")

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from isolation import SYSTEM_PATH
-from kraft_cluster import request, run, wait_until
+from kraft_cluster import expect, request, run, wait_until
 
 NAMESPACE = "shop"
 BRIDGE = "10.77.0.1"
@@ -28,7 +28,9 @@ class Pod:
     def __init__(self, stateful_set, number, processes, image):
         self.number, self.processes, self.image = number, processes, image
         self.name = f"{stateful_set['metadata']['name']}-{number}"
-        self.use_template(stateful_set)
+        self.use_spec(stateful_set["spec"]["template"]["spec"])
+        # The admin token of the pod's last start. A pod without one has no TLS either.
+        self.token = ""
         self.volume = f"{processes.folder}/{self.name}"
         self.enter = ["nsenter", f"--net=/run/netns/{self.name}"]
         run("ip", "netns", "add", self.name)
@@ -37,9 +39,6 @@ class Pod:
         for link in ["lo", "eth0"]:
             run(*self.enter, "ip", "link", "set", link, "up")
         self.move(100 + number)
-
-    def use_template(self, stateful_set):
-        self.use_spec(stateful_set["spec"]["template"]["spec"])
 
     def use_spec(self, spec):
         self.spec = spec
@@ -83,6 +82,7 @@ class Pod:
     def launch(self):
         os.makedirs(self.volume, exist_ok=True)
         environment = self.environment()
+        self.token = environment.get("KRAFT_TOKEN", "").strip()
         words = self.container["command"] + self.container.get("args", [])
         command = [*self.enter, *(self.expand(word, environment) for word in words)]
         self.process = self.processes.start(self.name, command, env=environment, cwd=self.volume)
@@ -96,8 +96,23 @@ class Pod:
         command = [*self.enter, "sh", "-ec", line]
         return run(*command, env=self.environment(), cwd=self.volume, **options)
 
-    def request(self, method, path, body=None, **options):
-        return request(f"{self.host}:{self.ports['http']}", method, path, body, **options)
+    @property
+    def http_address(self):
+        return f"{self.host}:{self.ports['http']}"
+
+    def request(self, method, path, body=None, is_plain=False, **options):
+        """Asks through the clients' service, with TLS and the token if the pod has them."""
+        headers = {"Host": f"kraft.{NAMESPACE}.svc.cluster.local:{self.ports['http']}"}
+        if self.token and not is_plain:
+            headers["Authorization"] = f"Bearer {self.token}"
+            options["tls"] = ANY_CERTIFICATE
+        return request(self.http_address, method, path, body, headers, **options)
+
+    def expect_to_refuse_strangers(self):
+        status = request(self.http_address, "GET", "/v1/kv/a", tls=ANY_CERTIFICATE).status
+        expect(status == 401, f"{self.name} answers 401 without a token, not {status}")
+        status = self.request("GET", "/healthz", is_plain=True).status
+        expect(status == 0, f"{self.name} doesn't answer without TLS, but it sent {status}")
 
     def passes(self, kind):
         self.processes.expect_running(self.name)

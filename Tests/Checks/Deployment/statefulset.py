@@ -27,7 +27,7 @@ from machines import Machines
 from manifest import FOLDER, documented, procedure
 from pods import PROBE, find_executable, make_image, prepare
 
-PHASES = ["grow", "upgrade", "disks", "shrink", "evict", "restart", "restore", "secure"]
+PHASES = ["upgrade", "grow", "disks", "shrink", "evict", "restart", "restore", "upgrade_tls"]
 FILE = FOLDER / "statefulset.yaml"
 # How long a pod is watched that must not stop. That exceeds minReadySeconds and preStop's sleep.
 WATCH_SECONDS = 15
@@ -38,10 +38,11 @@ SHOWN_FAULTS = 20
 
 
 class Life:
-    def __init__(self, api, processes, images, first_file):
-        self.api, self.file = api, first_file
-        self.image = "first"
+    def __init__(self, api, processes, images, options):
+        self.api, self.options = api, options
+        self.file, self.image = FILE, "current"
         self.faults = []
+        self.checked_count = 0
         self.machines = Machines(api, processes, images, self.faults)
         self.pods = self.machines.pods
         self.load = CheckedLoad(self.machines.endpoints, self.faults)
@@ -120,9 +121,25 @@ class Life:
         self.wait_until_available()
         wait_until("each pod is a member with replicas", is_settled)
 
+    def roll_out(self, part="./roll-out"):
+        before = self.uids()
+        follow(part)
+        expect(not self.uids() & before, "all pods are replaced")
+
+    def wait_for_newest_format(self):
+        wait_until("the cluster uses the newest format",
+                   lambda: "not upgraded" not in self.execute("kraft-node status"))
+
     def found(self):
+        if "upgrade" in self.options.phases:
+            self.file, self.image = self.options.earlier_file, "earlier"
+        else:
+            follow("kubectl create secret")
         self.write_file()
         follow("--replicas 3")
+        self.initialize()
+
+    def initialize(self):
         with self.load.running(allows_outage=True):
             self.wait_until_running(3)
             follow("kraft-node init")
@@ -138,19 +155,24 @@ class Life:
             expect(self.uids() == before, "applying the file again deletes no pods")
 
     def upgrade(self):
-        self.file = FILE
-        self.image = "current"
+        """Begins with the earlier file, which has neither TLS nor tokens."""
+        self.file, self.image = FILE, "current"
+        self.load.is_plain = True
         with self.load.running():
             self.take_down_first_pod()
             before = self.uids()
+            follow("kubectl create secret")
+            follow("KRAFT_AUTH_OPTIONAL=1")
             self.apply()
             expect_roll_out_to_wait_for("kraft-1")
             expect(self.uids() == before, "no second pod stops while one is down")
             self.machines.unschedulable.clear()
-            follow("./roll-out")
-            expect(not self.uids() & before, "all pods are replaced")
-            wait_until("the cluster uses the newest format",
-                       lambda: "not upgraded" not in self.execute("kraft-node status"))
+            self.roll_out()
+            self.wait_for_newest_format()
+            follow("kraft-node token create")
+        self.load.is_plain = False
+        with self.load.running():
+            self.roll_out("KRAFT_AUTH_OPTIONAL-")
 
     def disks(self):
         """Pods with even numbers wait to be readmitted. For the others, `leave` ends the wait."""
@@ -225,27 +247,31 @@ class Life:
             print(self.pods[1].execute(f"URLS={urls}; {documented('kraft-node recover')}"), end="")
             self.wait_until_settled()
 
-    def secure(self):
-        """Begins again with TLS and tokens, which the clients of the load don't have."""
+    def upgrade_tls(self):
+        """Begins again with the earlier file and its patch for TLS and tokens."""
         kubectl("delete", "-f", "statefulset.yaml")
         kubectl("delete", "pvc", "--all")
+        self.load.acknowledged.clear()
+        self.file, self.image = self.options.earlier_file, "earlier"
         self.apply()
         self.wait_until_running(1)
-        follow("tls-patch.yaml")
+        kubectl("patch", "statefulset", "kraft", "--patch-file", self.options.earlier_patch)
+        kubectl("delete", "pod", "kraft-1")
         self.scale(3)
-        follow("kraft-node init")
-        self.wait_until_available()
-        self.pods[1].execute("kraft-node kv put greeting hello")
-        before = self.uids()
-        kubectl("rollout", "restart", "statefulset/kraft")
-        follow("./roll-out")
-        expect(not self.uids() & before, "all pods are replaced")
-        value = self.pods[1].execute("kraft-node kv get greeting --url https://127.0.0.1:8001")
-        expect(value.strip() == "hello", f"the pods keep TLS and the value, not {value}")
+        self.initialize()
+        self.file, self.image = FILE, "current"
+        self.write_file()
+        with self.load.running():
+            self.roll_out()
+            self.wait_for_newest_format()
+        self.check()
 
     def check(self):
         self.load.read_all()
+        self.checked_count += len(self.load.acknowledged)
         self.repeat("kraft-node explain")
+        for pod in self.machines.running():
+            pod.expect_to_refuse_strangers()
 
 
 def follow(part, number=0):
@@ -288,8 +314,9 @@ def take_snapshot(pod):
 
 
 def play(life, phases):
-    # `secure` deletes the cluster whose writes are checked.
-    for phase in sorted(["found", *phases, "check"], key=lambda phase: phase == "secure"):
+    # The other phases need today's file, and `upgrade_tls` deletes the cluster that is checked.
+    places = {"found": -2, "upgrade": -1, "upgrade_tls": 1}
+    for phase in sorted(["found", *phases, "check"], key=lambda phase: places.get(phase, 0)):
         started, count = time.monotonic(), len(life.load.latencies_seconds)
         try:
             getattr(life, phase)()
@@ -305,8 +332,12 @@ def play(life, phases):
               f"{len(latencies)} requests, the slowest took {max(latencies, default=0):.1f} s")
     print(f"summary: statefulset: Kubernetes {life.api.version}: found, {', '.join(phases)}: "
           f"{len(life.load.latencies_seconds)} requests, 0 failed; "
-          f"{len(life.load.acknowledged)} writes, 0 lost")
+          f"{life.checked_count} writes, 0 lost")
     return True
+
+
+def absolute(path):
+    return Path(path).absolute()
 
 
 def main():
@@ -314,26 +345,27 @@ def main():
     parser.add_argument("node", type=find_executable, help="kraft-node, or its folder")
     parser.add_argument("--phases", nargs="+", choices=PHASES, default=PHASES)
     parser.add_argument("--upgrade-from", type=find_executable, help="an earlier kraft-node")
-    parser.add_argument("--earlier-file", type=os.path.abspath, help="its statefulset.yaml")
+    parser.add_argument("--earlier-file", type=absolute, help="its statefulset.yaml")
+    parser.add_argument("--earlier-patch", type=absolute, help="its tls-patch.yaml")
     parser.add_argument("--kubernetes", type=os.path.abspath, help="the folder of its programs",
                         default=str(FOLDER / "../../.build/peers/kubernetes/bin"))
     parser.add_argument("--logs", type=os.path.abspath, help="a folder for the nodes' logs")
     options = parser.parse_args()
-    first = options.upgrade_from if "upgrade" in options.phases else options.node
-    if not first:
-        parser.error("the phase 'upgrade' needs --upgrade-from")
-    first_file = Path("upgrade" in options.phases and options.earlier_file or FILE)
+    earlier = [options.upgrade_from, options.earlier_file, options.earlier_patch]
+    if {"upgrade", "upgrade_tls"} & set(options.phases) and not all(earlier):
+        parser.error("an upgrade needs --upgrade-from, --earlier-file and --earlier-patch")
     for name in PROGRAMS:
         if not shutil.which(name, path=options.kubernetes):
             parser.error(f"{options.kubernetes} has no {name}: run scripts/setup-peers kubernetes")
     folder = isolate("statefulset", 2 * SCRIPT_SECONDS, PROBE)
     prepare(folder)
-    for name in ["roll-out", "tls-patch.yaml"]:
-        os.symlink(FOLDER / name, name)
-    images = {"first": make_image("first", first), "current": make_image("bin", options.node)}
+    os.symlink(FOLDER / "roll-out", "roll-out")
+    images = {"current": make_image("bin", options.node)}
+    if options.upgrade_from:
+        images["earlier"] = make_image("earlier", options.upgrade_from)
     os.environ["PATH"] = images["current"]
     with Processes(folder) as processes:
-        life = Life(ControlPlane(processes, options.kubernetes), processes, images, first_file)
+        life = Life(ControlPlane(processes, options.kubernetes), processes, images, options)
         has_passed = play(life, options.phases)
         life.machines.stop()
         if options.logs:
