@@ -71,6 +71,8 @@ class Scenario:
 
         guide = (ROOT / "docs/guides/redis.md").read_text()
         text = re.search(r"(?s)```haproxy\n(.*?)```", guide)[1]
+        # These nodes have no tokens.
+        text = re.sub(r".* AUTH.*\n.*\n", "", text)
         text = re.sub(r"bind .*", f"bind {self.processes.address('redis balancer')}", text)
         text = re.sub(r"(?m)^ +server .*\n", "", text) + servers("redis")
         text += HTTP_BALANCER.format(address=self.processes.address("http balancer"))
