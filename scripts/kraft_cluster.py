@@ -285,6 +285,11 @@ class Cluster:
             command = self.command(node, join) + more
             self.running[node] = self.processes.start(self.name(node), command, **options)
 
+    def initialize(self, node: int) -> None:
+        """Founds the cluster at this node, which would otherwise wait for all founders."""
+        path = "/v1/cluster/init"
+        wait_until("init succeeds", lambda: self.request(node, "POST", path).status == 200)
+
     def wait_until_ready(self, *nodes: int, seconds: float = TIMEOUT_SECONDS) -> None:
         """Waits for /readyz of these nodes, or of all that are running."""
 

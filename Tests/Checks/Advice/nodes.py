@@ -120,6 +120,7 @@ def a_later_node_is_given_peers(site):
 @situation("founding_conflict", "outvoted")
 def a_node_is_founded_differently(site):
     site.start(1, 2)
+    site.initialize(1)
     site.wait_until_ready()
     site.write("order")
     site.start(3, flags=["--groups", "2"])

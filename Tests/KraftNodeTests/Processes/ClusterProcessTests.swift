@@ -144,7 +144,8 @@ extension ProcessTests {
                 let arguments = cluster.arguments(1).map {
                     $0 == "127.0.0.1:0" ? "0.0.0.0:0" : $0
                 }
-                try await cluster.start(1, arguments: arguments)
+                try await cluster.start(
+                    1, arguments: arguments, environment: ["KRAFT_INSECURE": "1"])
                 let port = try cluster.httpPort(1)
                 let address = #""http":"127.0.0.1:\#(port)""#
                 _ = try await eventually("the address \(address)") {

@@ -78,7 +78,9 @@ extension ProcessTests {
 
         @Test func `a port without a host takes both families`() async throws {
             let hasIPv6 = (try? PortProbe(NetworkAddress(host: "::1", port: 0))) != nil
-            try await TestCluster.with(nodes: 1, groups: 1, flags: ["--http", ":0"]) { cluster in
+            let flags = ["--http", ":0"]
+            try await TestCluster.with(nodes: 1, groups: 1, flags: flags, started: []) { cluster in
+                try await cluster.start(1, environment: ["KRAFT_INSECURE": "1"])
                 for host in ["127.0.0.1"] + (hasIPv6 ? ["[::1]"] : []) {
                     let request = HTTPClientRequest(
                         .get, "http://\(host):\(try cluster.httpPort(1))/healthz")
