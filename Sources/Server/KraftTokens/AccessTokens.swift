@@ -38,6 +38,8 @@ public final class AccessTokens: Sendable {
     }
 
     private static let prefixLimit = 64
+    /// How many commands are proposed at once.
+    static let batchCount: Int = 64
 
     struct State {
         var kraft: KraftMultiRaft?
@@ -54,16 +56,22 @@ public final class AccessTokens: Sendable {
     /// Reads the admin tokens. The other tokens are read once the service runs.
     ///
     /// - Parameter adminTokenFile: A file of tokens with the role `admin`, one a line. Give all
-    ///   nodes the same file. It is read again when it changes.
+    ///   nodes the same file. It is read again when it changes. A token that is removed or commented
+    ///   out with `#` stops working, whatever else is wrong with the file.
     /// - Parameter logger: Gets warnings about the file and about stale tokens.
-    /// - Throws: `configuration` if the file has no token.
+    /// - Throws: `configuration` if the file has no token, a malformed line, or a token of fewer
+    ///   than 16 characters.
     public init(adminTokenFile: String, logger: Logger = Logger(label: "kraft")) throws(KraftError)
     {
         let logger = logger.withoutWaiting
         self.logger = logger
         admins = try WatchedFiles([adminTokenFile], logger: logger) {
             files, earlier throws(KraftError) in
-            try AdminTokens(files[0], replacing: earlier, logger)
+            let file = AdminTokenFile(files[0].bytes)
+            if let fault = file.fault { throw files[0].fault(fault) }
+            return AdminTokens(file.tokens, replacing: earlier)
+        } salvage: { files, earlier in
+            AdminTokens(AdminTokenFile(files.first?.bytes ?? []).tokens, replacing: earlier)
         }
     }
 
@@ -142,8 +150,10 @@ public final class AccessTokens: Sendable {
         try AccessTokens.check(name, prefixes, lifetime)
         let deadline = ContinuousClock.now + timeout
         let salt = Cryptography.random(byteCount: 32)
-        let issued = Issued(
-            id: Cryptography.random(byteCount: 10).hex, secret: admins.value.secrets(salt: salt)[0])
+        guard let secret = admins.value.secrets(salt: salt).first else {
+            throw KraftError(.unavailable, "this node's admin token file has no valid token")
+        }
+        let issued = Issued(id: Cryptography.random(byteCount: 10).hex, secret: secret)
         let description = TokenDescription(
             id: issued.id, name: name, role: role, prefixes: prefixes,
             expiresUnixMilliseconds: lifetime.map {
@@ -154,6 +164,15 @@ public final class AccessTokens: Sendable {
             hash: Cryptography.sha256(Array(issued.token.utf8)),
             signingKey: StoredToken.signingKey(secret: issued.secret))
         let keyspace = try await keyspace(until: deadline)
+        let surplus: [String] = TokenList.surplus(
+            of: known.records + [token], now: EventLoop.wallClockMilliseconds)
+        if !surplus.isEmpty {
+            // If this fails, the list makes room by itself.
+            let removals: [TokenList.Command] = surplus.prefix(AccessTokens.batchCount).map {
+                .remove(id: $0)
+            }
+            _ = await keyspace.propose(removals, timeout: deadline.timeLeft)
+        }
         guard try await keyspace.propose(.add(token), timeout: deadline.timeLeft) else {
             throw KraftError(.conflict, "there are too many tokens: revoke some")
         }
@@ -194,7 +213,8 @@ public final class AccessTokens: Sendable {
     }
 
     /// Revokes a token. This node refuses it when the call returns, and all nodes that reach a
-    /// quorum do within a second. The other nodes refuse writes with it after ten seconds.
+    /// quorum do within a second. The other nodes refuse writes with it after ten seconds. A restore
+    /// doesn't bring it back.
     ///
     /// - Throws: `notFound` if no token has this id.
     public func revoke(_ id: String, timeout: Duration = .seconds(5)) async throws(KraftError) {
@@ -202,10 +222,28 @@ public final class AccessTokens: Sendable {
         // The caller may pass a whole token by mistake. So `id` is validated before it gets into
         // the log, and the message doesn't quote it.
         let unknown = KraftError(.notFound, "no token has this id")
-        guard AccessTokens.isID(id),
-            try await keyspace(until: deadline).propose(.remove(id: id), timeout: deadline.timeLeft)
-        else { throw unknown }
+        guard AccessTokens.isID(id) else { throw unknown }
+        let list: Keyspace<TokenList> = try await keyspace(until: deadline)
+        if known.find(id) == nil {
+            let contents: TokenList.Contents? = try await list.read(
+                .init(), timeout: deadline.timeLeft)
+            guard contents?.tokens.contains(where: { $0.description.id == id }) == true else {
+                throw unknown
+            }
+        }
+        // The tombstone comes first, so that a crash can't leave the removal without it. A list that
+        // has no room for it must not prevent the revocation.
+        let seconds: UInt64 = EventLoop.wallClockMilliseconds / 1_000
+        let mark: TokenList.Command = .add(StoredToken(tombstoneOf: id, unixSeconds: seconds))
+        let isMarked: Bool = (try? await list.propose(mark, timeout: deadline.timeLeft / 2)) == true
+        guard try await list.propose(.remove(id: id), timeout: deadline.timeLeft) else {
+            throw unknown
+        }
         known.find(id)?.identity.revoke()
+        if !isMarked, (try? await list.propose(mark, timeout: deadline.timeLeft)) != true {
+            logger.warning(
+                "a token is revoked, but a restore may bring it back", metadata: ["id": "\(id)"])
+        }
     }
 
     /// Waits up to a second until this node's copy of the tokens shows a change.

@@ -26,6 +26,8 @@ final class KnownTokens: Sendable {
 
     var digest: UInt64? { state.withLock { $0.digest } }
 
+    var records: [StoredToken] { state.withLock { $0.tokens }.values.map(\.stored) }
+
     var idsWithoutSigningKey: [String] {
         state.withLock { $0.tokens.filter { $0.value.stored.signingKey == nil }.map(\.key) }
     }

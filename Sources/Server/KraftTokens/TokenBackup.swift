@@ -6,19 +6,18 @@ import KraftServer
 
 /// The routes with which `kraft-node backup` and `restore` copy the access tokens to another
 /// cluster. A backup has each token's description, salt, hash and signing key, but not its secret.
+/// It also has the tombstones, so that the other cluster knows which tokens were revoked.
 extension AccessTokens {
-    /// How many tokens are proposed at once.
-    private static let restoreBatchCount = 64
-
     var backupRoutes: [HTTPRoute] {
         [
             HTTPRoute("GET", "/v1/tokens/backup", needs: Permission.admin.audited { _ in "" }) {
                 request in
                 try self.requireAdminFile(request)
-                let tokens = try await self.stored(until: request.deadline)
-                var answer = HTTPAnswer.body(tokens.map(SavedToken.init(stored:)))
-                answer.headers.append(.init(name: "Cache-Control", value: "no-store"))
-                return answer
+                let now: UInt64 = EventLoop.wallClockMilliseconds
+                let tokens: [StoredToken] = try await self.stored(until: request.deadline).filter {
+                    !$0.hasExpired(at: now) || $0.revokedID != nil
+                }
+                return HTTPAnswer.body(tokens.map(SavedToken.init(stored:)))
             },
             HTTPRoute(
                 "POST", "/v1/tokens/restore", needs: .admin,
@@ -42,38 +41,42 @@ extension AccessTokens {
         }
     }
 
-    /// The tokens that haven't expired.
     private func stored(
         until deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> [StoredToken] {
-        let contents = try await keyspace(until: deadline).read(.init(), timeout: deadline.timeLeft)
-        let now = EventLoop.wallClockMilliseconds
-        return (contents?.tokens ?? []).filter {
-            $0.description.expiresUnixMilliseconds ?? .max > now
-        }
+        try await keyspace(until: deadline).read(.init(), timeout: deadline.timeLeft)?.tokens ?? []
     }
 
-    /// Adds the tokens that haven't expired and whose ids the cluster lacks, and returns their
-    /// number. Adds none if one is invalid.
+    /// Adds the tokens that haven't expired and that the cluster neither has nor has revoked, and
+    /// returns their number. Adds none if one is invalid.
     private func restore(
         _ saved: [SavedToken], until deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Int {
         let now = EventLoop.wallClockMilliseconds
-        var ids = Set(try await stored(until: deadline).map(\.description.id))
-        var commands: [TokenList.Command] = []
-        for item in saved where item.expiresUnixMs ?? .max > now {
-            let token = try StoredToken(item, now: now)
-            if ids.insert(item.id).inserted { commands.append(.add(token)) }
+        let present: [StoredToken] = try await stored(until: deadline)
+        var ids: Set<String> = Set(present.map { $0.revokedID ?? $0.description.id })
+        var new: [StoredToken] = []
+        for item in saved where item.expiresUnixMs ?? .max > now || item.revokedID != nil {
+            let record = try StoredToken(item, now: now)
+            if ids.insert(item.revokedID ?? item.id).inserted { new.append(record) }
         }
-        guard ids.count <= TokenList.countLimit else {
+        guard !new.isEmpty else { return 0 }
+        let all: [StoredToken] = present + new
+        guard all.count(where: { !$0.hasExpired(at: now) }) <= TokenList.countLimit else {
             throw KraftError(.conflict, "there would be too many tokens: revoke some")
         }
+        let surplus: Set<String> = Set(TokenList.surplus(of: all, now: now))
+        let removals: [TokenList.Command] = present.map(\.description.id).filter(surplus.contains)
+            .map { .remove(id: $0) }
+        let commands: [TokenList.Command] =
+            removals + new.filter { !surplus.contains($0.description.id) }.map { .add($0) }
         let list = try await keyspace(until: deadline)
-        for start in stride(from: 0, to: commands.count, by: AccessTokens.restoreBatchCount) {
+        for start in stride(from: 0, to: commands.count, by: AccessTokens.batchCount) {
             let batch: [TokenList.Command] = Array(
-                commands[start...].prefix(AccessTokens.restoreBatchCount))
+                commands[start...].prefix(AccessTokens.batchCount))
             let results = await list.propose(batch, timeout: deadline.timeLeft)
-            for result in results {
+            // Another call may have made a removal already, so its result doesn't matter.
+            for result in results.dropFirst(max(0, removals.count - start)) {
                 let reason: String
                 switch result {
                 case .success(true): continue
@@ -84,7 +87,7 @@ extension AccessTokens {
                 throw KraftError(.outcomeUnknown, "some tokens may be missing: \(reason)")
             }
         }
-        return commands.count
+        return new.count { $0.revokedID == nil }
     }
 }
 
@@ -101,11 +104,15 @@ extension SavedToken {
 }
 
 extension StoredToken {
-    /// Throws `badRequest` for a token that `create` can't have made. It must not have expired by
-    /// `now`.
+    /// Throws `badRequest` for a token that `create` can't have made. Unless it is a tombstone, it
+    /// must not have expired by `now`.
     fileprivate init(_ saved: SavedToken, now: UInt64) throws(KraftError) {
-        guard AccessTokens.isID(saved.id) else {
+        guard AccessTokens.isID(saved.revokedID ?? saved.id) else {
             throw KraftError(.badRequest, "id: must be 20 hexadecimal digits")
+        }
+        if let id = saved.revokedID {
+            self.init(tombstoneOf: id, unixSeconds: min(saved.expiresUnixMs ?? 0, now / 1_000))
+            return
         }
         guard let role = AccessRole(rawValue: saved.role) else {
             throw KraftError(.badRequest, "role: must be read, write or admin")

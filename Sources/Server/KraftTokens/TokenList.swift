@@ -59,7 +59,7 @@ struct TokenList: RecordStateMachine {
 
     /// With these limits, all tokens fit into one message between nodes.
     static let countLimit = 10_000
-    private static let sizeLimitBytes = 4 << 20
+    static let sizeLimitBytes = 4 << 20
 
     var records = Records<StoredToken>()
 

@@ -64,10 +64,8 @@ extension AccessTokens: KraftService {
         let issued = try await create(
             body.name, role: role, prefixes: body.prefixes,
             lifetime: body.ttlMs.map { .milliseconds($0) }, timeout: request.timeout)
-        var answer = HTTPAnswer.body(
+        return .body(
             IssuedTokenInfo(id: issued.id, secret: issued.secret, token: issued.token), status: 201)
-        answer.headers.append(.init(name: "Cache-Control", value: "no-store"))
-        return answer
     }
 }
 

@@ -133,6 +133,6 @@ def the_admin_token_file_is_damaged(site):
     site.found(*site.secure())
     path = site.root / "certs/admin-token"
     token = path.read_text()
-    path.write_text("")
+    path.write_text(token + "two words\n")
     site.remedy("tokens")
     path.write_text(token)

@@ -91,10 +91,10 @@ import Testing
         }
     }
 
-    @Test func `an emptied admin token file is in health`() async throws {
+    @Test func `a damaged admin token file is in health`() async throws {
         try await SecuredNode.with { node in
             let admin = try node.files.adminToken
-            try node.files.write("", to: "admin-token")
+            try node.files.write("\(admin)\ntwo words\n", to: "admin-token")
             try await waitFor("the reason") {
                 await node.kraft.cluster.health().reasons.contains { $0.contains("admin-token") }
             }

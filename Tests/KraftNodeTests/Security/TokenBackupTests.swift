@@ -37,13 +37,46 @@ import Testing
             #expect(try await restore(expired)["added"] == "0")
             #expect(try await node.tokens.list().isEmpty)
 
-            #expect(try await restore(saved)["added"] == "1")
-            #expect(try await node.send("GET /v1/tokens/backup", as: admin).text == saved)
+            let other: String = changed(issued.id, String(repeating: "a", count: 20))
+            #expect(try await restore(other)["added"] == "1")
+            let again = try await node.send("GET /v1/tokens/backup", as: admin).text
+            #expect(again.hasPrefix(other.prefix { $0 != "}" } + "}"))
             for what in ["GET /v1/tokens/backup", "POST /v1/tokens/restore"] {
                 try await waitFor("an audit line of \(what)") {
                     node.log.all(with: what).contains { $0.contains("audit") }
                 }
             }
+        }
+    }
+
+    @Test func `a revoked token stays revoked, also in a cluster restored from a later backup`()
+        async throws
+    {
+        func backup(_ node: SecuredNode) async throws -> String {
+            try await node.send("GET /v1/tokens/backup", as: node.files.adminToken).text
+        }
+        func added(_ body: String, _ node: SecuredNode) async throws -> String? {
+            let line = "POST /v1/tokens/restore?timeout_ms=30000 \(body)"
+            return try await node.send(line, as: node.files.adminToken)["added"]
+        }
+        var (before, after) = ("", "")
+        try await SecuredNode.with { node in
+            _ = try await node.tokens.create("kept", role: .read, timeout: HangLimit.step)
+            let leaked = try await node.tokens.create("lost", role: .read, timeout: HangLimit.step)
+            before = try await backup(node)
+            try await node.tokens.revoke(leaked.id, timeout: HangLimit.step)
+            let again = try await node.send(
+                "DELETE /v1/tokens/\(leaked.id)", as: node.files.adminToken)
+            #expect(again.status == 404)
+            #expect(try await added(before, node) == "0")
+            #expect(try await node.tokens.list().map(\.name) == ["kept"])
+            after = try await backup(node)
+        }
+        try await SecuredNode.with { node in
+            _ = try await node.tokens.create("own", role: .read, timeout: HangLimit.step)
+            #expect(try await added(after, node) == "1")
+            #expect(try await added(before, node) == "0")
+            #expect(try await node.tokens.list().map(\.name) == ["kept", "own"])
         }
     }
 }

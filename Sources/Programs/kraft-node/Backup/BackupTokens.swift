@@ -2,6 +2,7 @@ import KraftBodies
 import KraftHTTPClient
 import KraftMultiRaft
 import KraftServer
+import KraftTokens
 
 /// A cluster's access tokens in a backup. `backup --tokens` fetches them from a node and writes
 /// them to `tokens.json`, and `restore --tokens` adds them to another cluster.
@@ -12,7 +13,7 @@ struct BackupTokens {
 
     private let tokens: [SavedToken]
 
-    var count: Int { tokens.count }
+    var count: Int { tokens.count { $0.revokedID == nil } }
 
     init(of node: NodeClient) async throws {
         tokens = try await node.send(.get, "/v1/tokens/backup").json([SavedToken].self)
