@@ -44,7 +44,9 @@ struct BackupCommand: AsyncParsableCommand {
         }
     }
 
-    func run() async throws {
+    func run() async throws { try await options.namingUnaskedNodes(backUpWithProgress) }
+
+    private func backUpWithProgress() async throws {
         guard to != "-" else { return try await backUp() }
         try await ProgressLine.showing(
             { [to] in "\(Words.size(BackupCommand.size(of: to))) written" }, backUpWithFailover)
@@ -54,7 +56,7 @@ struct BackupCommand: AsyncParsableCommand {
     /// A failed attempt removes its files, so a backup never mixes two attempts.
     private func backUpWithFailover() async throws {
         var used: String? = try await options.firstReadyURL()
-        for _ in try NodeList.given(options.url).dropFirst() {
+        for _ in try options.nodes.dropFirst() {
             do { return try await backUp() } catch let exit as ExitCode {
                 guard exit == NodeExit.unreachable, let next = try await options.firstReadyURL(),
                     next != used

@@ -8,7 +8,8 @@ import KraftServer
 
 /// HTTP clients for all nodes of a cluster, for the commands that must reach particular nodes:
 /// `backup`, `restore` and `reassign`. It learns the members and the routing from the first given
-/// node that is ready. Nodes that don't answer at their own addresses are reached through that one.
+/// node that is ready. Nodes that don't answer at their own addresses, or to which the token
+/// may not be sent, are reached through that one.
 struct ClusterClient {
     /// Where the cluster is asked. Behind a load balancer, each request may reach another node.
     let entry: NodeClient
@@ -23,15 +24,15 @@ struct ClusterClient {
     /// If no given node is ready, as during a restore, this uses the first that answers. Throws an
     /// exit code if none can be reached, and `conflict` if the cluster's format is too old.
     init(_ options: ClusterOptions, keyspace: String? = nil) async throws {
-        var urls: [String] = try NodeList.given(options.url)
+        var given: [NodeClient.Node] = try options.nodes
         if let ready = try await options.firstReadyURL() {
-            urls = [ready] + urls.filter { $0 != ready }
+            given = given.filter { $0.url == ready } + given.filter { $0.url != ready }
         }
-        let found: (NodeClient, ClusterInfo)? = try await Failover(urls)
+        let found: (NodeClient, ClusterInfo)? = await Failover(given)
             .first {
                 var probe = NodeClient(
-                    url: $0, timeoutMilliseconds: min(options.timeout, ClusterClient.timeLimit),
-                    credentials: try options.access.credentials(for: $0))
+                    url: $0.url, timeoutMilliseconds: min(options.timeout, ClusterClient.timeLimit),
+                    credentials: $0.credentials)
                 let info: ClusterInfo? = try? await probe.send(.get, "/v1/cluster/info").json(
                     ClusterInfo.self)
                 probe.timeoutMilliseconds = options.timeout
@@ -41,20 +42,17 @@ struct ClusterClient {
         if let reason = info.reasonTooOld { throw KraftError(.conflict, reason) }
         self.info = info
         sharding = try await client.sharding(of: keyspace)
-        // Without a CA or a token, https:// is a proxy in front of plain nodes.
-        var credentials = try options.access.credentials(
-            for: client.credentials.token == nil ? "" : client.url)
-        credentials.clusterID = info.clusterId
-        let members: [UInt32: NodeClient] = info.members.filter { $0.status != "left" }.reduce(
-            into: [:]) { [credentials] members, member in
-                members[member.id] = member.http.map {
-                    NodeClient(
-                        url: "http://\($0)", timeoutMilliseconds: options.timeout,
-                        credentials: credentials)
-                }
+        var members: [UInt32: NodeClient] = [:]
+        for (member, address) in info.announced {
+            members[member] = try options.access.node(
+                announcedAt: address, inCluster: info.clusterId, given: given
+            ).map {
+                NodeClient(
+                    url: $0.url, timeoutMilliseconds: options.timeout, credentials: $0.credentials)
             }
+        }
         let answering: [UInt32: NodeClient] = await ClusterClient.answering(members, in: info)
-        let own: NetworkAddress? = members[info.localId]?.address
+        let own: NetworkAddress? = info.announced[info.localId].flatMap { NetworkAddress($0) }
         // Through a tunnel, loopback addresses on the client's machine may belong to another
         // cluster with the same id.
         let isTunnel: Bool = own?.port != client.address?.port
@@ -143,6 +141,13 @@ struct ClusterClient {
     }
 }
 
+extension ClusterInfo {
+    /// The HTTP addresses of the members that haven't left.
+    fileprivate var announced: [UInt32: String] {
+        members.filter { $0.status != "left" }.reduce(into: [:]) { $0[$1.id] = $1.http }
+    }
+}
+
 extension NodeClient {
     /// Nil if the URL has no port, or has a path.
     fileprivate var address: NetworkAddress? {
@@ -168,13 +173,46 @@ struct ClusterOptions: ParsableArguments {
         }
     }
 
+    var nodes: [NodeClient.Node] {
+        get throws { try access.nodes(url) }
+    }
+
     /// Nil if no given node is ready, or if there is only one and so no choice.
     func firstReadyURL() async throws -> String? {
-        let urls: [String] = try NodeList.given(url)
-        guard urls.count > 1 else { return nil }
-        return try await Failover(urls).first {
-            try await NodeClient.isReady(($0, access.credentials(for: $0))) ? $0 : nil
+        let given: [NodeClient.Node] = try nodes
+        guard given.count > 1 else { return nil }
+        return await Failover(given).first { await NodeClient.isReady($0) ? $0.url : nil }
+    }
+
+    /// Runs a command's work. If a node is out of reach, forwarding may be what has failed, so this
+    /// names the members that weren't asked directly because of the token.
+    func namingUnaskedNodes(_ work: () async throws -> Void) async throws {
+        do { try await work() } catch let exit as ExitCode where exit == NodeExit.unreachable {
+            if let urls = try? await unaskedURLs(), !urls.isEmpty {
+                complain(
+                    "without --tls-ca, the token goes only to the addresses in --url. If those "
+                        + "nodes can't reach the others, add the addresses that are still theirs: "
+                        + urls.joined(separator: ","))
+            }
+            throw exit
         }
+    }
+
+    private func unaskedURLs() async throws -> [String] {
+        let given: [NodeClient.Node] = try nodes
+        guard given[0].credentials.token != nil else { return [] }
+        let found: ClusterInfo? = await Failover(given).first {
+            let probe = NodeClient(
+                url: $0.url, timeoutMilliseconds: 1_000, credentials: $0.credentials, isQuiet: true)
+            return try? await probe.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
+        }
+        guard let info = found else { return [] }
+        let unasked: [UInt32: String] = try info.announced.filter { member, address in
+            try member != info.localId
+                && access.node(announcedAt: address, inCluster: info.clusterId, given: given) == nil
+        }
+        let scheme: String = given[0].credentials.tls == nil ? "http" : "https"
+        return unasked.values.map { "\(scheme)://\($0)" }.sorted()
     }
 
     /// Prints a line of progress: on standard error with `--json`, so that the output stays JSON.

@@ -39,9 +39,11 @@ struct ReassignCommand: AsyncParsableCommand {
     func validate() throws { try options.validate() }
 
     func run() async throws {
-        do { try await reassign() } catch let error as KraftError {
-            complain(error.message)
-            throw BackupCommand.exit(error)
+        try await options.namingUnaskedNodes {
+            do { try await reassign() } catch let error as KraftError {
+                complain(error.message)
+                throw BackupCommand.exit(error)
+            }
         }
     }
 

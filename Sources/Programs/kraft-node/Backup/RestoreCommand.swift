@@ -53,9 +53,12 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await ProgressLine.showing(
-            { [isCheck] in isCheck ? "checking the backup" : "checking and restoring the backup" },
-            restore)
+        try await options.namingUnaskedNodes {
+            try await ProgressLine.showing(
+                { [isCheck] in
+                    isCheck ? "checking the backup" : "checking and restoring the backup"
+                }, restore)
+        }
         if options.json { say(json: ["from": .string(from), "restored": .bool(!isCheck)]) }
     }
 
@@ -64,13 +67,15 @@ struct RestoreCommand: AsyncParsableCommand {
             guard let saved = try readTokens(), !verify else { return try await restoreData() }
             let node = try await ClusterClient(options).entry
             try await BackupTokens.checkAccess(to: node)
-            complain("warning: tokens that were revoked after the backup began come back")
+            complain("warning: tokens that another cluster has revoked since the backup come back")
             // Restore the data before the tokens. Otherwise clients could write to the empty
             // groups, and make the restore fail.
             try await restoreData()
             guard !dryRun else { return }
             let count = try await saved.restore(into: node)
-            options.tell("\(count) of \(saved.count) tokens were added")
+            let rest: String =
+                count < saved.count ? "; the others are present, revoked or expired" : ""
+            options.tell("\(count) of \(saved.count) tokens were added\(rest)")
         } catch let error as KraftError {
             complain(error.message)
             throw BackupCommand.exit(error)

@@ -13,10 +13,9 @@ struct VolumeRecovery {
 
     init(_ options: ClusterOptions, lost: [NodeID], acceptsLoss: Bool) throws {
         (self.options, self.lost, self.acceptsLoss) = (options, lost, acceptsLoss)
-        clients = try NodeList.given(options.url).map {
+        clients = try options.nodes.map {
             NodeClient(
-                url: $0, timeoutMilliseconds: options.timeout,
-                credentials: try options.access.credentials(for: $0))
+                url: $0.url, timeoutMilliseconds: options.timeout, credentials: $0.credentials)
         }
     }
 

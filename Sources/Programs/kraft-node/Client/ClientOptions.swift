@@ -32,9 +32,7 @@ struct ClientOptions: ParsableArguments {
 
     var client: NodeClient {
         get throws {
-            let nodes = try NodeList.given(url).map {
-                (url: $0, credentials: try access.credentials(for: $0))
-            }
+            let nodes: [NodeClient.Node] = try access.nodes(url)
             return NodeClient(
                 url: nodes[0].url, timeoutMilliseconds: timeout, credentials: nodes[0].credentials,
                 hasDetailedExits: hasDetailedExits,
