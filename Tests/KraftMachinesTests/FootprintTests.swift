@@ -56,6 +56,7 @@ private struct Group {
         return switch held.answer(query) {
         case .own(let sum), .unlinked(let sum, _), .reported(let sum, _, _): "\(sum)"
         case .locked, .overtaken: "waits"
+        case .forbidden: "forbidden"
         case .refused: "refused"
         }
     }

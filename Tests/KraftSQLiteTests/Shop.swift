@@ -164,6 +164,7 @@ final class SQLGroup<Model: ShopModel> {
         case .own(let answer), .unlinked(let answer, _), .reported(let answer, _, _):
             (try? answer.get()) ?? "\(answer)"
         case .locked, .overtaken: "locked"
+        case .forbidden: "forbidden"
         case .refused(let reason): reason
         }
     }

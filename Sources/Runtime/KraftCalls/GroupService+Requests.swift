@@ -28,6 +28,7 @@ extension GroupService {
         call.trace.parent = TraceContext(request.trace)
         call.attempt.isForAllGroups = request.isForAllGroups
         call.attempt.closure = request.closure
+        call.attempt.allowedPrefixes = request.allowedPrefixes
         call.attempt.deadline = host.now + .milliseconds(request.timeoutMilliseconds)
         do throws(KraftError) {
             try begin(request.work, call, group, keyspace)
@@ -104,7 +105,10 @@ extension GroupService {
         }
         try checkReplica(for: call, group, replica)
         call.beginTrace(as: .server, by: observer, at: host.now)
-        serve(call)
+        guard case .propose = work, let prefixes = call.attempt.allowedPrefixes,
+            keyspace.traits.rehearsesCommands
+        else { return serve(call) }
+        serve(command: call, within: prefixes, group, keyspace)
     }
 
     /// Refuses the request early if this replica can't serve it soon.

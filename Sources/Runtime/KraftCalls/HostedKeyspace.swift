@@ -81,6 +81,11 @@ package class HostedKeyspace: @unchecked Sendable {
     /// The key of an encoded query; nil if it can't be decoded, or is about all keys.
     package func key(ofQuery bytes: [UInt8]) -> [UInt8]? { nil }
 
+    /// See `TransactionalMachine.keeps`. Call it on the thread that owns the machine.
+    func keeps(
+        _ command: [UInt8], within prefixes: [[UInt8]], in box: MachineBox, at context: ApplyContext
+    ) -> Bool { true }
+
     // For the load of a group. A batch may have a key several times.
     func writtenKeys(of command: [UInt8]) -> [[UInt8]] { keys(of: command)?.map(\.bytes) ?? [] }
     func keys(ofQuery bytes: [UInt8]) -> [[UInt8]] { key(ofQuery: bytes).map { [$0] } ?? [] }
@@ -156,6 +161,14 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         }
     }
 
+    override func keeps(
+        _ command: [UInt8], within prefixes: [[UInt8]], in box: MachineBox, at context: ApplyContext
+    ) -> Bool {
+        unsafeDowncast(box, to: Box.self).withMachine {
+            $0.keeps(command, within: prefixes, at: context)
+        }
+    }
+
     override func answer(
         _ call: GroupCall, from box: MachineBox, at now: GroupTime, _ keyRules: KeyRuleProposer
     )
@@ -196,6 +209,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         query.lastLock = call.attempt.lastLock
         query.owned = keyRules.ownedKeys(for: call)
         query.closure = call.attempt.closure
+        query.allowedPrefixes = call.attempt.allowedPrefixes
         guard box.anyWorker == nil else {
             return .slow { [query, mayWait = call.attempt.mayWait] in
                 if mayWait, let span = box.withMachine({ $0.machine.waitTime(for: own) }) {
@@ -243,6 +257,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
                 Self.deliver(answer, to: nil)
             case .locked, .overtaken: .failed(.disturbedReport)
             case .refused(let reason): .failed(KraftError(.badRequest, reason))
+            case .forbidden: .failed(.usesOtherKeys)
             }
         }
         return traits.hasViews || !Machine.isOnDisk && Machine.needsWorker(own)
@@ -298,6 +313,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
             return .locked(upTo: lock)
         case .refused(let reason):
             return .failed(KraftError(.badRequest, reason, group: call.group))
+        case .forbidden: return .failed(.usesOtherKeys)
         }
     }
 

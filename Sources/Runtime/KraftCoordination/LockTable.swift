@@ -360,6 +360,8 @@ extension LockTable: BuiltInStateMachine {
     /// Most entries only renew leases.
     package static var hasLongPollMark: Bool { true }
 
+    package static var hasClientKeys: Bool { true }
+
     package static func listedKeys(ofQuery bytes: [UInt8]) -> KeyInterval? {
         guard let query = ByteReader.value(LockQuery.self, of: bytes, as: .command),
             query.list != nil

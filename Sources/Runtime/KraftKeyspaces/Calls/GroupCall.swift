@@ -109,6 +109,8 @@ package struct Attempt {
     package var answerTime: GroupTime = .zero
     /// Set if a query has a key, but each group is asked for its own records.
     package var isForAllGroups: Bool = false
+    /// See `KeyspaceRequest.allowedPrefixes`.
+    package var allowedPrefixes: [[UInt8]]?
     /// How many keys the query has read.
     package var readCount: Int = 1
     /// Whether a query may still wait for the state to change.

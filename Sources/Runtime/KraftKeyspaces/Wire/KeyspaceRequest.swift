@@ -69,6 +69,9 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
     package var work: Work
     /// The sender's span. It is no part of the encoding: see `writeWithTrace`.
     package var trace: TraceContext.Fields = [:]
+    /// The prefixes of a client's token; nil if it may use all keys. The client port sets them, and
+    /// they are no part of the encoding.
+    package var allowedPrefixes: [[UInt8]]?
 
     private enum CodingKeys: CodingKey { case group, timeoutMilliseconds, work }
 

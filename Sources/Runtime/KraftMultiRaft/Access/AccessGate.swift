@@ -133,10 +133,15 @@ public final class AccessGate: Sendable {
     /// - Throws: The same errors as `admit`.
     public func check(_ identity: AccessIdentity, _ request: AccessRequest) throws(KraftError) {
         try check(identity, request.role)
-        if request.keys != .none, identity.prefixes?.contains(where: request.keys.lie) == false {
-            let what = request.keys == .all ? "may concern any key" : "has keys outside of them"
-            throw KraftError(
-                .forbidden, "the token is limited to prefixes, and the request \(what)")
+        if request.keys != .none, let prefixes = identity.prefixes,
+            !prefixes.contains(where: request.isCovered)
+        {
+            throw .beyondPrefixes(
+                request.keys == .all
+                    ? "may concern any key"
+                    : prefixes.contains(where: request.keys.lie)
+                        ? "reaches the keys of Redis' numbered databases"
+                        : "has keys outside of them")
         }
         guard ownCheck?(identity, request) != false else {
             throw KraftError(.forbidden, "the server doesn't allow this for the token")

@@ -10,6 +10,7 @@ public final class AccessIdentity: Sendable {
     /// Which kinds of requests the identity may make.
     public let role: AccessRole
     /// Only keys that begin with one of these may be used, in any keyspace. Nil means all keys.
+    /// Redis' databases 1 to 15 need a prefix that begins with `kraft.db`.
     public let prefixes: [[UInt8]]?
     /// When the token expires, in milliseconds since 1970 on the node's clock; nil if it never
     /// does.

@@ -63,4 +63,25 @@ public struct AccessRequest: Hashable, Sendable {
     public init(_ role: AccessRole, _ keys: Keys, in keyspace: String? = nil) {
         (self.role, self.keys, self.keyspace) = (role, keys, keyspace)
     }
+
+    /// The key-value store keeps Redis' databases 1 to 15 under keys that begin with this.
+    static let databasePrefix: [UInt8] = Array("kraft.db".utf8)
+
+    /// Whether a token with this prefix may use the keys. A prefix such as `k` isn't meant for
+    /// other databases, so only one that spells out their prefix covers them.
+    func isCovered(by prefix: [UInt8]) -> Bool {
+        guard keys.lie(within: prefix) else { return false }
+        let reserved: [UInt8] = AccessRequest.databasePrefix
+        guard (1..<reserved.count).contains(prefix.count), reserved.starts(with: prefix),
+            keyspace == GroupName.defaultKeyspace.string
+        else { return true }
+        switch keys {
+        case .none: return true
+        case .all: return false
+        case .one(let key): return !key.starts(with: reserved)
+        case .range(let start, let end):
+            return KeyInterval(start: start, end: end).intersection(KeyInterval(prefix: reserved))
+                .isEmpty
+        }
+    }
 }

@@ -282,6 +282,7 @@ final class ServedClient: TCPConnectionDelegate {
         }
         request.timeoutMilliseconds = min(
             request.timeoutMilliseconds, ServedClient.timeLimitMilliseconds)
+        request.allowedPrefixes = identity?.prefixes
         let pollStep: Int = request.isPoll ? 1 : 0
         inFlightCount += 1
         pollCount += pollStep

@@ -140,6 +140,8 @@ extension QueueShard: PostponableStateMachine {
 
 /// After a restore or a recovery, queues must not reuse job ids that clients still hold.
 extension QueueShard: BuiltInStateMachine {
+    package static var hasClientKeys: Bool { true }
+
     package mutating func skipIdentifiers(upTo time: GroupTime) {
         for name in queues.entries().map(\.key) {
             change(name) { $0.skipIDs(upTo: time.milliseconds) }

@@ -23,6 +23,11 @@ package struct KeySet: Equatable, Codable, Sendable {
 
     init(keys: [[UInt8]]) { self.init(keys.map(KeyInterval.init(key:))) }
 
+    /// Whether each key begins with one of these prefixes.
+    func lies(within prefixes: [[UInt8]]) -> Bool {
+        KeySet(prefixes.map { KeyInterval(prefix: $0) }).covers(self)
+    }
+
     var isEmpty: Bool { borders.isEmpty }
 
     package var intervals: [KeyInterval] {

@@ -33,6 +33,12 @@ protocol KeyStorage<Machine>: AnyObject, Sendable {
     /// The keys that must expire before a call at this time may touch them; nil if none can.
     func dueKeys(at time: GroupTime, in machine: Machine, _ state: KeyedGroupState) -> DueKeys?
 
+    /// Runs an encoded command without an effect, and returns the keys that it has used besides its own.
+    /// Nil if the storage can't tell.
+    func rehearse(
+        _ command: [UInt8], at context: ApplyContext, in machine: Machine, _ state: KeyedGroupState
+    ) -> KeySet?
+
     // MARK: Queries
 
     /// Whether a `FootprintRecorder` sees which keys a query without a key uses.
@@ -143,6 +149,9 @@ extension KeyStorage {
     func dueKeys(at time: GroupTime, in machine: Machine, _ state: KeyedGroupState) -> DueKeys? {
         nil
     }
+    func rehearse(
+        _ command: [UInt8], at context: ApplyContext, in machine: Machine, _ state: KeyedGroupState
+    ) -> KeySet? { nil }
     var queriesLeaveFootprints: Bool { false }
     func valueKind(at step: Int) -> String? { nil }
     func unreadableKey(in machine: Machine) -> [UInt8]? { nil }

@@ -24,6 +24,10 @@ package protocol BuiltInStateMachine: StateMachine {
         of share: Transaction, at time: GroupTime, preparedSizes: (_ prefix: [UInt8]) -> [Int]
     ) throws(TransactionReply)
 
+    /// Whether each key begins with the name by which clients know the thing, such as a queue. If not, a
+    /// token with prefixes gets nothing of the machine through the client port.
+    static var hasClientKeys: Bool { get }
+
     /// The range of keys that an encoded query lists, which the client's token must allow. Nil for other queries.
     static func listedKeys(ofQuery bytes: [UInt8]) -> KeyInterval?
 
@@ -48,6 +52,7 @@ extension BuiltInStateMachine {
     package func checkLimits(
         of share: Transaction, at time: GroupTime, preparedSizes: (_ prefix: [UInt8]) -> [Int]
     ) throws(TransactionReply) {}
+    package static var hasClientKeys: Bool { false }
     package static func listedKeys(ofQuery bytes: [UInt8]) -> KeyInterval? { nil }
     package static var hasLongPollMark: Bool { false }
     package var longPollMark: UInt64 { 0 }

@@ -72,6 +72,9 @@ package final class MachineTraits: @unchecked Sendable {
         isAudited && program.builtIn == nil && !partitionKey.isDeclared
     }
 
+    /// Whether a command may use any key of its group, and a run on a copy shows which ones.
+    package var rehearsesCommands: Bool { reportsKeyUse && hasCheapCopies }
+
     /// Whether a wrapper can see which keys the machine changes, and should note them.
     private var showsChanges: Bool {
         (records != nil || relational != nil) && builtIn?.hasFeed != false

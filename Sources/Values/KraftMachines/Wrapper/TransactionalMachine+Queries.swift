@@ -15,6 +15,8 @@ extension TransactionalMachine {
         package var owned: KeyPart?
         /// Set if a transaction's closure makes the query.
         package var closure: ClosureQuery?
+        /// The prefixes of the client's token; nil if the query may use all keys.
+        package var allowedPrefixes: [[UInt8]]?
 
         package init(_ query: Machine.Query) { own = query }
     }
@@ -31,6 +33,8 @@ extension TransactionalMachine {
         /// Like `locked`, but the lock was taken while the query waited. It should reserve these keys.
         case overtaken(LogIndex, KeySet)
         case refused(String)
+        /// The query has used keys outside `allowedPrefixes`.
+        case forbidden
 
         fileprivate init(_ wait: KeyAdmission.QueryWait) {
             switch wait {
@@ -112,9 +116,10 @@ extension TransactionalMachine {
         {
             return Answer(wait)
         }
-        guard rule.owned != nil || mayWait || wantsReport || unreadableKey != nil else {
-            return .own(run())
-        }
+        // The client port checks a query without a key by all that it can use.
+        let prefixes: [[UInt8]]? = key == nil ? nil : query.allowedPrefixes
+        guard rule.owned != nil || mayWait || wantsReport || unreadableKey != nil || prefixes != nil
+        else { return .own(run()) }
         storage.willAnswerQuery(in: machine, owning: rule.owned)
         var footprint: Footprint?
         let answer: Machine.Answer = (key ?? []).withUnsafeBytes {
@@ -123,6 +128,10 @@ extension TransactionalMachine {
         }
         var binding: KeyBinding?
         if let footprint {
+            // This comes first, because a refusal would name the keys.
+            if let prefixes, !footprint.keySet(with: nil).lies(within: prefixes) {
+                return .forbidden
+            }
             let admission: KeyAdmission? = mayWait ? state.admission.passingLocks(of: attempt) : nil
             let caller: KeyRule.Caller = key.map { .query(key: $0) } ?? .deadline
             let verdict: KeyRule.Verdict =

@@ -119,6 +119,14 @@ extension TransactionalMachine: SplittableStateMachine {
         return nil
     }
 
+    /// Whether a command would use only keys with these prefixes, if it ran on the present state. True
+    /// unless the storage can rehearse it.
+    package func keeps(_ command: [UInt8], within prefixes: [[UInt8]], at context: ApplyContext)
+        -> Bool
+    {
+        storage.rehearse(command, at: context, in: machine, state)?.lies(within: prefixes) ?? true
+    }
+
     /// Whether these bytes are a command that must wait.
     func mustWait(command bytes: UnsafeRawBufferPointer) -> Bool {
         state.admission.mayHoldBackCommands && Machine.withCommand(in: bytes) { mustWait($0) }

@@ -1,0 +1,25 @@
+import KraftRouting
+
+/// Finds the keys of a command before it is proposed, by running it on a copy of the records.
+extension RecordKeyStorage {
+    func rehearse(
+        _ command: [UInt8], at context: ApplyContext, in machine: Machine, _ state: KeyedGroupState
+    ) -> KeySet? {
+        guard Machine.traits.rehearsesCommands,
+            let decoded = ByteReader.value(Machine.Command.self, of: command, as: .command)
+        else { return nil }
+        let original: RecordStorage = machine.records.storage
+        var copy: Machine = machine
+        // These records have no tracker, so feeds hear nothing of the run.
+        copy.records = Records(RecordStorage(original.tree.copy(), unreadable: original.unreadable))
+
+        let log = RecordUndoLog()
+        defer { log.end() }
+        log.audit(KeyOwnership(allKeysUnder: state.partitionKey))
+        log.target = target(at: state.program.step)
+        log.audit?.shareReads = []
+        // The keys count whatever the outcome, because an error can tell of other records too.
+        _ = try? copy.run(decoded, at: context.at(state.stage), judgedBy: log)
+        return KeySet((log.audit?.shareReads ?? []).flatMap(\.keys.intervals))
+    }
+}
