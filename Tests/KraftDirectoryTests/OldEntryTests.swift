@@ -51,4 +51,33 @@ import Testing
         #expect(deletion?.plan == plan)
         #expect(deletion?.stage == .forced)
     }
+
+    @Test func `a deletion without a record waits for its orders, and can time out`() {
+        var (scene, plan) = unrecordedDeletion()
+        var step: PlanStep = scene.step(plan)
+        step.next = .record(.end(plan, .done))
+        func commands(_ expiry: PlanDeadlines.Expiry?) -> [DirectoryCommand] {
+            UnrecordedDeletion.commands(for: plan, at: step, expiry: expiry, hasOrders: true)
+        }
+        #expect(commands(nil).isEmpty)
+        for command in commands(.late) { scene.directory.take(command) }
+        #expect(scene.outcome(plan) == PlanDeadlines.Expiry.late.outcome(at: step))
+    }
+
+    @Test(arguments: [true, false])
+    func `only an old publication takes a group's pin away with its border`(isOld: Bool) {
+        func groups(border: String, epoch: UInt64) -> [GroupDescriptor] {
+            [
+                shape("a", 1, from: "", to: border, epoch: epoch),
+                shape("b", 2, from: border, epoch: epoch),
+            ]
+        }
+        var directory = smallDirectory()
+        directory.take(.publish(groups(border: "k", epoch: 2), isPinned: true))
+        #expect(directory.table.group("b")?.isPinned == true)
+        let moved: [GroupDescriptor] = groups(border: "n", epoch: 3)
+        directory.take(
+            isOld ? .publish(moved, isPinned: false) : .publishKeepingPins(moved, isPinned: false))
+        #expect(directory.table.group("b")?.isPinned == !isOld)
+    }
 }

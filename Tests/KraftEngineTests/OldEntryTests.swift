@@ -21,11 +21,17 @@ struct OldEntryTests {
     @Test func `a hand-over without clocks brings the later clock, and renews the sessions`() throws
     {
         let node = try TestNode(groups: 1, limits: LostLog.limits)
-        var sessions = SessionTable()
-        _ = sessions.open(SessionID(1), ttl: 1_000, at: LogIndex(1))
         let later = GroupTime(milliseconds: 1 << 41)
-        let parcel = try #require(
-            Parcel([UInt8(7)].withUnsafeBytes { Parcel.pack($0, sessions, later) }))
+        var writer = ByteWriter()
+        writer.write(later.milliseconds)
+        // It has sessions: their clock, no flags, no ended one, and one that is open.
+        writer.write(raw: [1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0] as [UInt8])
+        // Its id, its index, its time to live, and that it is unused.
+        for number: UInt64 in [1, 1, 1_000, 0, 0, 0] { writer.write(number) }
+        writer.write(UInt16(0))
+        // The content.
+        writer.write(UInt8(7))
+        let parcel = try #require(Parcel(writer.bytes))
         let slot = node.slots[0]
         _ = node.engine.absorbWithoutClocks(parcel, slot)
         let time = node.engine.groups[slot].time

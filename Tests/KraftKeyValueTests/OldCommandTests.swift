@@ -17,6 +17,11 @@ import Testing
         [1, flags, 1, 0, 1, 0, 0, 0] + numbers.flatMap(bytes) + Array("kv".utf8)
     }
 
+    private func flush(step: UInt8) -> [UInt8] {
+        let header: [UInt8] = [16, 8, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0]
+        return header + bytes(0) + [step] + bytes(77)
+    }
+
     @Test(arguments: [true, false])
     func `a lock of format 4 stays one only if a conditional write replaces it`(isConditional: Bool)
     {
@@ -33,15 +38,17 @@ import Testing
     }
 
     @Test func `the commit of a flush of format 6 removes the keys and the hold`() {
-        func flush(step: UInt8) -> [UInt8] {
-            let header: [UInt8] = [16, 8, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0]
-            return header + bytes(0) + [step] + bytes(77)
-        }
         var store = KeyValueStore()
         _ = store.encodedReplies(to: [put(flags: 0), flush(step: 0)], from: 5)
         #expect(store.keyCount == 1 && store.isFlushing)
         _ = store.encodedReplies(to: [flush(step: 1)], from: 7)
         #expect(store.keyCount == 0 && !store.isFlushing, differs)
+    }
+
+    @Test func `the commit of a flush of format 6 removes no keys without its hold`() {
+        var store = KeyValueStore()
+        _ = store.encodedReplies(to: [put(flags: 0), flush(step: 1)], from: 5)
+        #expect(store.keyCount == 1, differs)
     }
 
     @Test func `before format 8, a named time becomes a duration`() {

@@ -55,4 +55,23 @@ private struct Marks: RecordStateMachine {
         #expect(
             evidence.samples.map(\.bytes) == [[7, 9]] && evidence.samples.allSatisfy(\.isWhole))
     }
+
+    @Test(arguments: [6, 7])
+    func `only format 6 lets a command read a locked key`(format: Int) {
+        typealias Held = TransactionalMachine<Seats>
+        var held = Held(Seats())
+        held.lock("b", for: Seats.Call("b", .set("b", 1)))
+        let endings = held.run(
+            entries: [Held.encoding(Seats.Call("a", .get("b")))], owning: KeyPart(allOf: .key),
+            noting: ChangeLog(), format: format)
+        #expect(endings == [format == 6 ? .applied : .locked])
+    }
+
+    @Test func `format 6 lets a command delete a key of another group`() {
+        var seats = Seats()
+        seats.records["x"] = 1
+        var held = TransactionalMachine(seats)
+        let owned = KeyPart(.key, from: [], to: "m".keyBytes)
+        #expect(held.run(Seats.Call("a", .set("x", nil)), owning: owned) == .applied)
+    }
 }

@@ -102,6 +102,15 @@ extension KeyRule.Verdict {
         #expect(try answered(owning: KeyPart(.key, from: "s/5".keyBytes)) == [])
     }
 
+    @Test func `format 7 refuses a range that a border parts, however short the walk is`() throws {
+        let owned = try #require(KeyPart(.key, from: "s/4".keyBytes))
+        let all = Self.records(["s/1", "s/2", "s/3", "s/4"])
+        let run = Run(.last, of: KeyInterval(prefix: "s/".keyBytes), in: all, owning: owned)
+        let verdict = KeyRule(owned: owned, binding: nil, level: .footprints)
+            .verdict(on: run.footprint, by: .query(key: []))
+        #expect(verdict.bindings == nil)
+    }
+
     @Test(arguments: [7, 8])
     func `a write may clean up a range of other groups from format 8 on`(format: Int) {
         typealias Held = TransactionalMachine<Seats>

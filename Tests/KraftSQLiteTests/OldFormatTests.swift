@@ -27,4 +27,18 @@ import Testing
             "ALTER TABLE t ADD x TEXT DEFAULT true; UPDATE t SET x = 'y' WHERE k = 'a'"
         #expect(try failure(of: step, at: .off) == nil)
     }
+
+    @Test func `a machine outside a keyspace compares keys by their bytes`() throws {
+        let schema = Schema(
+            script: """
+                CREATE TABLE t (k TEXT COLLATE NOCASE, PRIMARY KEY (k COLLATE BINARY)) WITHOUT ROWID
+                """,
+            keyColumns: ["t": "k"], migrations: [])
+        let high = try #require(KeyPart(.key, from: "b".keyBytes))
+        try Scripted.$chosen.withValue(schema) {
+            let machine = SQLiteMachine(Scripted())
+            _ = try machine.execute(["a", "INSERT INTO t VALUES ('A'), ('Z'), ('a'), ('z')"])
+            #expect(machine.split(off: high).keys() == ["z"])
+        }
+    }
 }

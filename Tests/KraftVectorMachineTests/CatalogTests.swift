@@ -54,26 +54,28 @@ import Testing
         #expect(aliases(after: [.rename("0", to: "z")]) == Array(all.dropFirst()) + ["z"])
     }
 
-    @Test func `the commands of format 4 leave a state with the bytes of format 4`() {
-        struct Field: Codable { var path = "n", type = "integer" }
-        struct Vector: Codable {
-            var name = "", size = 2, distance = VectorDistance.dot, linkCount = 16,
-                buildEffort = 100
-        }
-        struct Spec: Codable {
-            var name = "c", number: UInt64 = 1, vectors = [Vector()], shardCount = 1
-            var voters: [UInt32] = [], indexes = [Field()]
-        }
-        struct State: Codable, BinaryCodable {
-            var version: UInt64 = 2, lastNumber: UInt64 = 1, collections = [Spec()]
-        }
+    /// The bytes are those that release 0.4.0 wrote. Each character stands for one byte.
+    @Test func `the commands of format 4 leave a state with the bytes of format 4`() throws {
+        func bytes(_ text: String) -> [UInt8] { text.unicodeScalars.map { UInt8($0.value) } }
+        let creation = """
+            \u{BF}fcreate\u{BF}b_0\u{BF}dnamedgridfnumber\u{0}gvectors\u{9F}\u{BF}\u{2}`dsize\
+            \u{2}hdistancefEuclidilinkCount\u{10}kbuildEffort\u{18}d\u{FF}\u{FF}jshardCount\u{2}\
+            fvoters\u{9F}\u{FF}gindexes\u{9F}\u{FF}\u{FF}\u{FF}\u{FF}
+            """
+        let indexing = """
+            \u{BF}eindex\u{BF}b_0dgriddpathfparitydtypegkeyword\u{FF}\u{FF}
+            """
+        let state = """
+            \u{BF}gversion\u{2}jlastNumber\u{1}kcollections\u{9F}\u{BF}dnamedgridfnumber\u{1}gve\
+            ctors\u{9F}\u{BF}\u{3}`dsize\u{2}hdistancefEuclidilinkCount\u{10}kbuildEffort\u{18}d\
+            \u{FF}\u{FF}jshardCount\u{2}fvoters\u{9F}\u{FF}gindexes\u{9F}\u{BF}dpathfparitydtype\
+            gkeyword\u{FF}\u{FF}\u{FF}\u{FF}\u{FF}
+            """
         var catalog = Catalog()
-        _ = create("c", in: &catalog, at: 1)
-        _ = catalog.apply(
-            .index("c", path: "n", type: "integer"), at: ApplyContext(index: LogIndex(2)))
-        var (ours, released) = (ByteWriter(), ByteWriter())
-        catalog.state.encode(into: &ours)
-        State().encode(into: &released)
-        #expect(ours.bytes == released.bytes)
+        for (index, entry) in zip(UInt64(1)..., [creation, indexing]) {
+            let command = ByteReader.value(Catalog.Command.self, of: bytes(entry), as: .command)
+            _ = catalog.apply(try #require(command), at: ApplyContext(index: LogIndex(index)))
+        }
+        #expect(ByteWriter.bytes(of: catalog.state) == bytes(state), "an old catalog differs")
     }
 }

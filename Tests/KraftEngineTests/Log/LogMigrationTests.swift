@@ -206,4 +206,13 @@ struct LogMigrationTests {
         ])
         #expect(total == 301)
     }
+
+    @Test("A routed command counts only in its group's epoch")
+    func routed() throws {
+        func routed(epoch: UInt8, _ value: Int64) -> (EntryKind, [UInt8]) {
+            (.routedCommand, [epoch, 0, 0, 0, 0, 0, 0, 0] + number(value))
+        }
+        let total = try replay([routed(epoch: 1, 1), routed(epoch: 2, 20), (.command, number(300))])
+        #expect(total == 301)
+    }
 }
