@@ -41,6 +41,8 @@ package struct PlainConnections: Sendable {
 package protocol CipherSource: AnyObject, Sendable {
     /// The validity of whichever certificate in the node's chain expires first. Nil for clients.
     var term: CertificateTerm? { get }
+    /// The host names and addresses in the node's certificate.
+    var hosts: [String] { get }
     /// Why changed certificate files are refused, so that the earlier ones stay in use; else nil.
     var fault: String? { get }
     /// The number of trusted CAs and a short hash of them, such as `2.9f3c01aa`.

@@ -103,11 +103,12 @@ public final class KraftMultiRaft: KraftClusterNode, Service, Sendable {
     ///
     /// - Throws: `conflict` if the folder is in use or belongs to another node or cluster;
     ///   `storage` if its content can't be trusted; `configuration` if the node can't listen on the
-    ///   address; `unavailable` after `shutdown`.
+    ///   address, or a port beyond loopback is unprotected; `unavailable` after `shutdown`.
     public func start() async throws(KraftError) {
         guard try await enterStart() else { return }
         let result: Result<RunningNode, KraftError>
         do throws(KraftError) {
+            try configuration.checkProtection()
             result = .success(
                 try await RunningNode.start(configuration, hub: hub, keyspaces: keyspaces))
         } catch {

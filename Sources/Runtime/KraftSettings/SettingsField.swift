@@ -45,6 +45,7 @@ package enum SettingsField: String, CaseIterable, CodingKey, Sendable {
     case adminTokenFile = "admin-token-file"
     case authOptional = "auth-optional"
     case authOff = "auth-off"
+    case insecure
     case allowOrigins = "allow-origins"
     case allowHosts = "allow-hosts"
 
@@ -72,6 +73,12 @@ package enum SettingsField: String, CaseIterable, CodingKey, Sendable {
         /// As a flag it takes no value, and means "true".
         case toggle
     }
+
+    /// The settings that protect a node. A template that leaves one empty, or a misspelled variable,
+    /// would silently turn it off.
+    package static let protections: [SettingsField] = [
+        .tlsCertificate, .tlsKey, .tlsAuthorities, .adminTokenFile, .allowHosts,
+    ]
 
     /// Its name in the environment: `data-dir` is `KRAFT_DATA_DIR`.
     package var environmentName: String {
@@ -114,7 +121,7 @@ package enum SettingsField: String, CaseIterable, CodingKey, Sendable {
         case .founding:
             (
                 .value, "auto",
-                "When an unused folder begins a cluster: auto, or on-init, which waits for 'kraft-node init'."
+                "When a cluster begins: auto, once all first nodes have met, or on-init, only at 'kraft-node init'."
             )
         case .groups: (.value, "8", "With how many groups a cluster begins, up to 10000.")
         case .router:
@@ -187,9 +194,11 @@ package enum SettingsField: String, CaseIterable, CodingKey, Sendable {
         case .authOptional: (.toggle, "false", "Let requests without a token pass, and count them.")
         case .authOff:
             (.toggle, "false", "Serve without tokens, although the cluster has required them.")
+        case .insecure:
+            (.toggle, "false", "Listen beyond loopback without TLS or tokens, open to anybody.")
         case .allowOrigins:
             (.list, nil, "Other web pages that may use the HTTP port: https://app.example.com,…")
-        case .allowHosts: (.list, nil, "The only names that HTTP requests may have as their Host.")
+        case .allowHosts: (.list, nil, "Further names that HTTP requests may have as their Host.")
         }
     }
 }

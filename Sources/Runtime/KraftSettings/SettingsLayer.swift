@@ -24,30 +24,56 @@ package struct SettingsLayer: Equatable {
         }
     }
 
+    /// Variables that the commands or a container system use.
+    private static let otherVariables: [String] = [
+        "KRAFT_CONFIG", "KRAFT_URL", "KRAFT_TOKEN", "KRAFT_LOCK_TOKEN", "KRAFT_PORT",
+    ]
+
     package var entries: [SettingsField: Entry] = [:]
     /// Errors in the source itself, such as an unknown key.
     package var problems: [String] = []
     package var warnings: [String] = []
 
     /// Reads the environment. Unknown names are no error, because container systems set `KRAFT_…`
-    /// variables of their own.
+    /// variables of their own. But a name that seems to mean a security setting is one.
     package init(environment: [String: String]) {
         let names = SettingsField.allCases.map(\.environmentName) + ["KRAFT_CONFIG"]
         for (name, text) in environment.sorted(by: { $0.key < $1.key })
         where name.uppercased().hasPrefix("KRAFT_") {
-            if let field = SettingsField(named: String(name.dropFirst(6))) {
+            let word = String(name.dropFirst(6))
+            if let field = SettingsField(named: word) {
                 guard name == field.environmentName || environment[field.environmentName] == nil
                 else { continue }
                 entries[field] = Entry(text: text, origin: name)
-            } else if !["KRAFT_CONFIG", "KRAFT_URL", "KRAFT_TOKEN", "KRAFT_PORT"].contains(name),
-                names.contains(where: name.uppercased().resembles)
-            {
-                let meant: String? = String(name.dropFirst(6))
-                    .correction(among: names.map { String($0.dropFirst(6)) })
+            } else if SettingsLayer.otherVariables.contains(name) {
+                continue
+            } else if let meant = SettingsLayer.protection(meantBy: name.uppercased()) {
+                problems.append(
+                    "\(name) is no setting; did you mean \(meant.environmentName)? A node doesn't "
+                        + "start with a misspelled security setting")
+            } else if names.contains(where: name.uppercased().resembles) {
+                let meant: String? = word.correction(among: names.map { String($0.dropFirst(6)) })
                 let hint: String = meant.map { "; did you mean KRAFT_\($0)?" } ?? ""
                 warnings.append("\(name) is no setting\(hint)")
             }
         }
+    }
+
+    private static func protection(meantBy name: String) -> SettingsField? {
+        // Kubernetes sets such variables for each service, which may be called kraft-tls.
+        guard !name.contains("_SERVICE_"), !name.contains("_PORT") else { return nil }
+        let closest: SettingsField? = SettingsField.protections.first {
+            name.hasPrefix($0.environmentName) || name.resembles($0.environmentName)
+        }
+        if let closest { return closest }
+        let words: [Substring] = name.split { $0 == "_" || $0 == "-" }.dropFirst().map { $0 }
+        if words.contains(where: { $0.hasPrefix("TOKEN") || $0 == "PASSWORD" }) || words == ["AUTH"]
+        {
+            return .adminTokenFile
+        }
+        let isOfTLS: Bool = ["TLS", "SSL", "CERT", "CA"].contains(words.first ?? "")
+        return isOfTLS && !name.resembles(SettingsField.tlsOptional.environmentName)
+            ? .tlsCertificate : nil
     }
 
     package init(flags: [(SettingsField, String?)]) {

@@ -17,6 +17,8 @@ final class TLSContext: @unchecked Sendable {
     /// This node's `kraft://node` names. Another node's certificate must have one of them. Empty
     /// for clients.
     private(set) var nodeNames: Set<String> = []
+    /// See `CipherSource.hosts`.
+    private(set) var hosts: [String] = []
     /// The validity period of the certificate in the node's chain that expires first. Nil for
     /// clients.
     private(set) var term: CertificateTerm?
@@ -68,7 +70,7 @@ final class TLSContext: @unchecked Sendable {
             SSL_CTX_use_PrivateKey(handle, key.handle) == 1,
             chain.dropFirst().allSatisfy({ kraft_ssl_add_issuer(handle, $0.handle) == 1 })
         else { throw file.fault(lastOpenSSLError()) }
-        nodeNames = chain[0].nodeNames
+        (nodeNames, hosts) = (chain[0].nodeNames, chain[0].hosts)
         guard !nodeNames.isEmpty else {
             throw file.fault(
                 "isn't a node's certificate: it needs the alternative name URI:\(Certificate.nodeName)"

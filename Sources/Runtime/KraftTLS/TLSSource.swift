@@ -33,6 +33,7 @@ final class TLSSource: CipherSource {
     }
 
     var term: CertificateTerm? { files.value.term }
+    var hosts: [String] { files.value.hosts }
     var authorities: String { files.value.authorities }
     var fault: String? { files.fault }
     var failedHandshakeCount: UInt64 { failures.withLock { $0.count } }

@@ -46,11 +46,11 @@ public final class KraftServer: Service, Sendable {
     let book: AddressBook
     let relay: Relay
     let dispatcher: Dispatcher
-    let browsers: BrowserPolicy
+    package let browsers: BrowserPolicy
     /// `/readyz` fails, because the server is about to stop.
     let isLeaving = Atomic(false)
     let servicePorts = Mutex([ServicePort.Handle]())
-    private let http: String
+    let http: String
     private let services: [any KraftService]
     private let hasRun = Atomic(false)
 
@@ -76,8 +76,8 @@ public final class KraftServer: Service, Sendable {
     /// At a graceful shutdown, `/readyz` fails for half a second first. Requests in flight then
     /// have two seconds to end before the port closes.
     ///
-    /// - Throws: `configuration` if the server can't listen, and any error of the node's start or
-    ///   of a service.
+    /// - Throws: `configuration` if the server can't listen, or would listen beyond loopback without
+    ///   the node's `gate` or `isInsecure`; any error of the node's start or of a service.
     public func run() async throws { try await run { _ in } }
 
     /// Like ``run()``, and calls `onListening` with the port's address once it is open.
@@ -85,6 +85,8 @@ public final class KraftServer: Service, Sendable {
         guard !hasRun.exchange(true, ordering: .relaxed) else {
             throw KraftError(.conflict, "a server runs only once")
         }
+        // A service's start may take long, and a mistake should show at once.
+        _ = try localAddress(of: http, "http")
         try await kraft.waitUntilStarted()
         let arrangement = ArrangementRoutes(self, services)
         let cluster = ClusterHandler(self, services)
@@ -201,7 +203,7 @@ public final class KraftServer: Service, Sendable {
     ///   warnings.
     /// - Parameter make: Creates the handler. It is called once, on the loop.
     /// - Returns: The port's address.
-    /// - Throws: `configuration` if the server can't listen.
+    /// - Throws: `configuration` if the server can't listen, or the port would be unprotected.
     public func listen(
         on address: String, named name: String,
         _ make: @escaping @Sendable (ServicePort) -> any PortHandler
@@ -217,18 +219,29 @@ public final class KraftServer: Service, Sendable {
         return opened.address
     }
 
+    /// Where a port is to listen, as it was given and with its name resolved. Throws `configuration` if
+    /// it can't listen there, or would be unprotected.
+    private func localAddress(of listen: String, _ name: String) throws(KraftError)
+        -> (given: NetworkAddress, resolved: NetworkAddress)
+    {
+        guard let given = NetworkAddress(listen) else {
+            throw KraftError(.configuration, "listen on '\(listen)': expected host:port")
+        }
+        let resolved: NetworkAddress
+        do { resolved = try given.local() } catch {
+            throw KraftError(.configuration, error.description)
+        }
+        // Only the node's own port may have the rule of that name.
+        try kraft.configuration.checkProtection(of: name == "peer" ? "service" : name, at: resolved)
+        return (given, resolved)
+    }
+
     /// Opens a port on the node's loop. Returns it with its address.
     private func open<Port: Sendable>(
         _ listen: String, _ name: String,
         _ make: @escaping @Sendable (NodeDriver, NetworkAddress) throws(LoopError) -> (Port, UInt16)
     ) async throws(KraftError) -> (port: Port, address: String) {
-        guard let wanted = NetworkAddress(listen) else {
-            throw KraftError(.configuration, "listen on '\(listen)': expected host:port")
-        }
-        let address: NetworkAddress
-        do { address = try wanted.local() } catch {
-            throw KraftError(.configuration, error.description)
-        }
+        let (wanted, address): (NetworkAddress, NetworkAddress) = try localAddress(of: listen, name)
         let opened = await kraft.onDriver { driver in
             Result { () throws(LoopError) in try make(driver, address) }
         }

@@ -121,6 +121,25 @@ package struct HTTPHead: Sendable {
         return value
     }
 
+    /// Whether no `Host` has anything but digits, dots and colons. A browser sends such a host only for an
+    /// IPv4 address. Most requests have one, so this makes no string.
+    package var hasNumericHost: Bool {
+        text.withUnsafeBufferPointer { text in
+            for field in fields
+            where field.valueStart - field.nameStart == 4
+                && matches("host", at: Int(field.nameStart))
+            {
+                for index in Int(field.valueStart)..<Int(field.end) {
+                    let byte: UInt8 = text[index]
+                    guard byte &- UInt8(ascii: "0") <= 10 || byte == UInt8(ascii: ".") else {
+                        return false
+                    }
+                }
+            }
+            return true
+        }
+    }
+
     private func matches(_ name: StaticString, at start: Int) -> Bool {
         text.withUnsafeBufferPointer { text in
             for offset in 0..<name.utf8CodeUnitCount {

@@ -52,6 +52,24 @@ struct PortCheck {
         }
     }
 
+    /// Throws one error that names all ports which would let any machine in.
+    func checkProtection(by configuration: KraftConfiguration) throws(KraftError) {
+        var faults: [String] = []
+        for case (let name, let port?) in [
+            ("peer", settings.listen), ("http", settings.http), ("redis", settings.redis),
+        ] {
+            guard
+                let address = try? NetworkAddress(host: port.host, port: UInt16(port.port)).local()
+            else { continue }
+            do { try configuration.checkProtection(of: name, at: address) } catch {
+                faults.append(error.message)
+            }
+        }
+        guard faults.isEmpty else {
+            throw KraftError(.configuration, faults.joined(separator: "\n"))
+        }
+    }
+
     /// The failure for an error that came after `run`. A port may have been taken while the node
     /// read its log, which is no fault of the settings. The node must have closed its own ports.
     func failure(afterCheck error: KraftError) -> NodeFailure {

@@ -15,6 +15,9 @@ struct RunCommand: AsyncParsableCommand {
             Without any setting it is a cluster of one. A flag takes precedence over the environment (--data-dir is KRAFT_DATA_DIR), which \
             takes precedence over the file, a YAML mapping with the flags' names as keys.
 
+            Beyond loopback, the peer port needs TLS and the other ports need --admin-token-file, \
+            unless you give --insecure. 'kraft-node cert create' makes the files.
+
             Prints 'ready id=… http=… peer=…' on standard output when its listeners are open, and \
             'redis=…' if it has a Redis port. Logs go to standard error. SIGTERM, SIGINT and SIGHUP \
             hand leaders over, flush and end with 0. A second one ends the process at once.
@@ -29,7 +32,7 @@ struct RunCommand: AsyncParsableCommand {
             that leave. If you want to do all of this yourself, give --placement manual to all nodes \
             that start the cluster.
 
-            To start a cluster, give the same --peers to every node. To add a node later, start it \
+            To start a cluster, give the same --peers to every node; it begins when all have met. To add a node later, start it \
             with --join: it learns the router and the groups from the others, and gets replicas by \
             itself. The data folder takes precedence over both, so a node can be started again with \
             either option, or with none.

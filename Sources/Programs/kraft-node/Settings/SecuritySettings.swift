@@ -15,10 +15,15 @@ struct SecuritySettings: Equatable {
     private var optionalPorts: [String]
     private var adminTokenFile: String?
     private var isAuthOptional: Bool
+    private let isInsecure: Bool
     let isAuthOff: Bool
     let browsers: BrowserPolicy
 
     init(_ reader: SettingsReader) {
+        for field in SettingsField.protections where reader.isEmpty(field) && !reader.isWrong(field)
+        {
+            reader.refuse(field, "is empty; give a value, or remove the setting")
+        }
         paths = SecuritySettings.files.compactMap(reader.text)
         optionalPorts =
             reader.list(.tlsOptional, "peer, http and redis", ["peer", "http", "redis"].contains)
@@ -28,22 +33,13 @@ struct SecuritySettings: Equatable {
             reader.refuse(file, "missing; TLS needs --tls-cert, --tls-key and --tls-ca")
         }
         adminTokenFile = reader.text(.adminTokenFile)
-        func flag(_ field: SettingsField) -> Bool {
-            reader.value(field, "true or false") { text in
-                let words = ["true", "1", "yes", "on", "false", "0", "no", "off"]
-                return words.firstIndex(of: text.lowercased()).map { $0 < 4 }
-            }
-        }
-        (isAuthOptional, isAuthOff) = (flag(.authOptional), flag(.authOff))
+        (isAuthOptional, isAuthOff) = (reader.toggle(.authOptional), reader.toggle(.authOff))
+        isInsecure = reader.toggle(.insecure)
         if isAuthOff, adminTokenFile != nil {
             reader.refuse(.authOff, "excludes --admin-token-file")
         }
-        if isAuthOptional, adminTokenFile == nil {
+        if isAuthOptional, adminTokenFile == nil, !reader.isWrong(.adminTokenFile) {
             reader.refuse(.adminTokenFile, "missing; --auth-optional needs it")
-        }
-        // Warn of empty values, so that a broken template can't silently turn security off.
-        for file in SecuritySettings.files + [.adminTokenFile] where reader.isEmpty(file) {
-            reader.warnings.append("\(file.rawValue) is empty, and counts as not set")
         }
         let origins = reader.list(
             .allowOrigins, "origins such as https://app.example.com, without a path"
@@ -60,6 +56,7 @@ struct SecuritySettings: Equatable {
     /// manages access tokens, or nil if the node has none.
     func apply(to configuration: inout KraftConfiguration) throws(KraftError) -> AccessTokens? {
         let logger = configuration.logger
+        configuration.isInsecure = isInsecure
         if !paths.isEmpty {
             configuration.tls = try .node(
                 certificate: paths[0], key: paths[1], authorities: paths[2], logger: logger)

@@ -3,11 +3,13 @@ import Logging
 
 /// The configuration of a node. Everything but the arguments of `init` has a default.
 ///
+/// <!-- snippet: let certificates: TLSCertificates -->
 /// ```swift
 /// var configuration = KraftConfiguration(
 ///     node: 1, dataDirectory: "/var/lib/flags", listen: "10.0.0.1:7101",
 ///     peers: [1: "10.0.0.1:7101", 2: "10.0.0.2:7101", 3: "10.0.0.3:7101"])
 /// configuration.clusterID = "flags"
+/// configuration.tls = certificates
 /// ```
 public struct KraftConfiguration: Sendable {
     /// The id of this node, from 1. The data on disk must belong to the same node.
@@ -15,7 +17,7 @@ public struct KraftConfiguration: Sendable {
     /// The folder for everything that the node stores. Created if it doesn't exist.
     public var dataDirectory: String
     /// Where the peer port listens: `host:port` with an IPv4 or `[IPv6]` address, or a name of this
-    /// machine. Port 0 picks a free one.
+    /// machine. Port 0 picks a free one. Beyond loopback it needs `tls`, or `isInsecure`.
     public var listen: String
     /// The nodes of the cluster and the addresses at which this node dials them. An entry for this
     /// node itself is the address at which others reach it, and is never dialled.
@@ -34,9 +36,9 @@ public struct KraftConfiguration: Sendable {
     /// nodes in `peers`, or `unknown` if there are none or the node is to `join` a cluster. With
     /// nil, a new node also adopts the founding of a cluster that has added it.
     public var founding: Founding?
-    /// If set, an unused data folder never begins a cluster by itself: `createGroup` waits until
-    /// `initializeCluster` has been called on one of the nodes. Set it in production, so that a
-    /// node that comes back with an empty disk can't begin a second cluster.
+    /// If set, a cluster begins only when `initializeCluster` is called on one of its nodes, and
+    /// `createGroup` waits for that. Otherwise it also begins when all its first nodes have met
+    /// with unused data folders.
     public var awaitsInitialization = false
     /// Who decides which nodes hold and lead the groups of keyspaces. Must be the same on all
     /// nodes.
@@ -56,7 +58,7 @@ public struct KraftConfiguration: Sendable {
     /// address like `listen`. The node listens there once it has opened a keyspace. Nil, the
     /// default, opens no such port.
     ///
-    /// Without a `gate`, whoever reaches it can read and change everything in the keyspaces.
+    /// Beyond loopback it needs a `gate`, or `isInsecure`.
     public var clientListen: String?
     /// The address that clients are given for this node. If nil, the address on which the node
     /// listens for clients.
@@ -72,6 +74,9 @@ public struct KraftConfiguration: Sendable {
     public var tlsOptional: Set<String> = []
     /// Decides on the requests of clients, on all ports. Nil allows everything.
     public var gate: AccessGate?
+    /// Lets ports listen beyond loopback without protection: the peer port without `tls`, and the
+    /// others without a `gate`. Whoever reaches such a port can read and change everything.
+    public var isInsecure: Bool = false
     /// The logger that receives the node's diagnostic messages.
     public var logger = Logger(label: "kraft")
     /// The timeouts and intervals of elections, heartbeats and connections.

@@ -8,7 +8,6 @@ extension HTTPAnswer {
         HTTPAnswer(
             headers: [
                 Header(name: "Content-Type", value: eventsType),
-                Header(name: "Cache-Control", value: "no-store"),
                 Header(name: "X-Accel-Buffering", value: "no"),
             ], body: body)
     }

@@ -9,8 +9,12 @@ import KraftMultiRaft
 #endif
 
 /// The headers that every HTTP response has: `Date`, `Kraft-Node`, and the security headers for
-/// browsers. `HTTPPort` keeps them encoded, and rebuilds them only when the date's second changes.
+/// browsers and caches. `HTTPPort` keeps them encoded, and rebuilds them only when the date's second changes.
 struct AnswerFields {
+    /// A cache takes only `Authorization` for a credential, and can't know when a value changes. This line
+    /// comes first, so that a route with a rule of its own can leave it out.
+    static let cacheRule: [UInt8] = Array("Cache-Control: no-store\r\n".utf8)
+
     private let node: String
     private var text: [UInt8] = []
     /// When the text must be updated.
@@ -25,6 +29,7 @@ struct AnswerFields {
         clock_gettime(CLOCK_REALTIME, &time)
         text = Array("Date: \(AnswerFields.date(Int(time.tv_sec)))\r\nKraft-Node: \(node)\r\n".utf8)
         text += BrowserPolicy.answerFields.utf8
+        text = AnswerFields.cacheRule + text
         due = now + 1_000_000_000 - UInt64(time.tv_nsec)
         return text
     }

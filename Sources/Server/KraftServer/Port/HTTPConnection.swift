@@ -346,6 +346,13 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         originFields.isEmpty ? port.commonFields : port.commonFields + originFields
     }
 
+    private func commonFields(beside headers: [HTTPAnswer.Header]) -> [UInt8] {
+        let hasRule: Bool = headers.contains {
+            $0.name.utf8.count == 13 && $0.name.lowercased() == "cache-control"
+        }
+        return hasRule ? Array(commonFields.dropFirst(AnswerFields.cacheRule.count)) : commonFields
+    }
+
     private func countOutput() {
         let bytes = isClosed ? 0 : max(0, queuedBytes - MemoryBudget.freeBytes)
         port.answers.resize(&unreadBytes, to: bytes)
@@ -526,10 +533,11 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         }
         beginAnswer(answer.status, route ?? request?.route)
         for header in answer.headers { stream.addField(header.name, header.value) }
+        let fields: [UInt8] = commonFields(beside: answer.headers)
         if answer.status == 304 {
-            stream.endHead(commonFields)
+            stream.endHead(fields)
         } else {
-            stream.endHead(bodyCount: answer.body.count, commonFields)
+            stream.endHead(bodyCount: answer.body.count, fields)
         }
         stream.addBody(answer.body)
         endAnswer()
@@ -609,9 +617,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         beginAnswer(200, request?.route)
         for header in headers { stream.addField(header.name, header.value) }
         if let bodyCount {
-            stream.endHead(bodyCount: bodyCount, commonFields)
+            stream.endHead(bodyCount: bodyCount, commonFields(beside: headers))
         } else {
-            stream.endHead(commonFields)
+            stream.endHead(commonFields(beside: headers))
         }
         return true
     }

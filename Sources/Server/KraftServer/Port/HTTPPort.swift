@@ -32,8 +32,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     let authorizer: Authorizer
     let browsers: BrowserPolicy
     let delays: Delays
-    /// The port's number if it takes requests without a token.
-    @exclusivity(unchecked) private(set) var openPort: UInt16?
+    /// Nil if the port needs a token.
+    let openPort: BrowserPolicy.OpenPort?
     @exclusivity(unchecked) private var table: RouteTable
     @exclusivity(unchecked) private var meters: [RequestMeter]
     private let book: AddressBook
@@ -72,6 +72,14 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         hasTLS = server.kraft.configuration.tls != nil
         fields = AnswerFields(node: server.kraft.node)
         (authorizer, browsers) = (Authorizer(server.kraft), server.browsers)
+        let configuration: KraftConfiguration = server.kraft.configuration
+        let ownName: String? = NetworkAddress(server.http)?.host.lowercased()
+        openPort =
+            authorizer.needsTokens
+            ? nil
+            : .init(
+                names: configuration.ownNames + (ownName.map { [$0] } ?? []),
+                certificates: configuration.tls)
         (peers, delays) = (PeerRequests(driver), Delays(loop))
         var limits = TCPListener.Limits()
         limits.connections = KraftServer.connectionLimit
@@ -84,7 +92,6 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
             accept(socket)
         }
         listener?.whileWaiting = { [unowned self] in makeRoom(now: loop.now) }
-        openPort = authorizer.needsTokens ? nil : boundPort
         _ = driver.add(self)
     }
 

@@ -27,7 +27,6 @@ extension HTTPAnswer {
         var answer = HTTPAnswer.text(page, contentType: "text/html; charset=utf-8")
         answer.headers += [
             .init(name: "Content-Security-Policy", value: policy.joined(separator: "; ")),
-            .init(name: "Cache-Control", value: "no-store"),
             .init(name: "Referrer-Policy", value: "no-referrer"),
         ]
         return answer

@@ -31,14 +31,18 @@
             }
             let body: ByteBuffer = try await request.body.collect(upTo: ServerProxy.bodyLimitBytes)
             let configuration: KraftConfiguration = server.kraft.configuration
+            let fields: [(name: String, value: String)] = request.headers.filter {
+                $0.name != .origin
+                    || !BrowserPolicy.isOwnPage($0.value, host: request.head.authority ?? "")
+            }.map { ($0.name.rawName, $0.value) }
             var forwarded = HTTPClientRequest(
                 method, "http://\(address)/\(path)" + (request.uri.query.map { "?\($0)" } ?? ""),
-                fields: request.headers.map { ($0.name.rawName, $0.value) }.filter(isForwarded),
+                fields: fields.filter(isForwarded),
                 body: body.readableBytes == 0 ? .none : .bytes(Array(body.readableBytesView)),
                 credentials: ClientCredentials(
                     tls: configuration.tls, clusterID: configuration.clusterID))
-            // The server compares it with a browser's `Origin`.
-            forwarded.host = request.head.authority
+            // The application guards its own port, whose names the server knows only from `hosts`.
+            if server.browsers.hosts != nil { forwarded.host = request.head.authority }
             do {
                 let (answer, parts) = try await server.endingWaitsAtShutdown {
                     try await HTTPClient.shared.stream(forwarded, timeout: ServerProxy.timeout)
