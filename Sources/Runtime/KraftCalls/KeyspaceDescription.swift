@@ -1,5 +1,5 @@
 /// What a keyspace was created with, in a cluster without a directory. Each node that opens the
-/// keyspace stores it, and from then on ignores what its program says about these things.
+/// keyspace stores it, and from then on checks its program's arguments against it.
 ///
 /// With a directory, and until a first opening has ended, a node stores only a declared partition key.
 package struct KeyspaceDescription: Codable, BinaryCodable, Equatable {
@@ -67,6 +67,20 @@ package struct KeyspaceDescription: Codable, BinaryCodable, Equatable {
 extension KeyspaceTable {
     /// Whether keys are spread by their plain hashes. A program can't depend on the details of that.
     fileprivate var isHashed: Bool { first.placement != .key && first.keyFunction == nil }
+
+    /// A short text that differs between tables with other first groups or borders.
+    package var layout: String {
+        isHashed
+            ? "\(firstGroups.count)"
+            : RunningChecksum.of(division?.encoded(first: first) ?? []).hexDigits
+    }
+
+    /// Whether groups with these keys are what this table's first router describes.
+    package func beginsWith(_ parts: [KeyPart]) -> Bool {
+        let owned: [KeyPart] = parts.filter { !$0.isEmpty }
+        return owned.count == firstGroups.count
+            && (isHashed || Set(owned) == Set(first.parts.map(\.part)))
+    }
 }
 
 /// What a node tells another node that is about to open a keyspace for the first time.

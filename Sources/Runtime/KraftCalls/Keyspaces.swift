@@ -192,6 +192,10 @@ package final class Keyspaces: Sendable {
     package func answer(
         _ request: KeyspaceRequest, on adapter: any CallHost, then: @escaping (NodeAnswer) -> Void
     ) {
+        // A client's first request about a group. Its error would otherwise name no cause.
+        if case .track = request.work, let delay = adapter.inspect({ $0.foundingDelay }) {
+            return then(NodeAnswer(.replicaCannotServe(GroupName(request.group), because: delay)))
+        }
         switch request.work {
         case .track, .division, .clientAddress, .nodes, .backup, .cluster, .begin, .hasBegun:
             let reply = LoopReply(adapter, then)

@@ -48,6 +48,8 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
             host.isFenced ? "the node has stopped serving" : "the node is shutting down")
     }
 
+    var foundingDelay: String? { host.acceptsRequests ? host.inspect { $0.foundingDelay } : nil }
+
     /// The nodes to ask, in order: live peers that report having groups, other live peers, and
     /// peers that are reachable only through a relay. This node comes last if it has other
     /// adapters.

@@ -342,10 +342,14 @@ package final class KeyspaceTable: Sendable {
                 + "for it: its name, its samples or its results differ", group: group)
     }
 
-    package static func otherBorders(_ name: String, _ group: GroupName?) -> KraftError {
-        KraftError(
+    /// - Parameter first: The table that the keyspace began with, if that is known.
+    package static func otherBorders(
+        _ name: String, _ group: GroupName?, first: KeyspaceTable? = nil
+    ) -> KraftError {
+        let count: String = first.map { ", in \($0.firstGroups.count) groups" } ?? ""
+        return KraftError(
             .conflict,
-            "the keyspace \(name) began with other borders than those given here: give those, "
+            "the keyspace \(name) began with other borders than those given here\(count): give those, "
                 + "and change them with cluster.split and cluster.merge",
             group: group)
     }

@@ -8,8 +8,8 @@ extension KraftMultiRaft {
     /// members on disk then take precedence over `voters`). Every voter has to do the same, in any
     /// order. A group that is already open is left as it is.
     ///
-    /// Waits until the node has started, its cluster has been founded, and the group has read its
-    /// snapshot.
+    /// Waits until the node has started and the group has read its snapshot, and with
+    /// `awaitsInitialization` until the cluster has begun. Otherwise the group's calls wait for that.
     ///
     /// - Parameter name: The group's name, which must be the same on all nodes.
     /// - Parameter voters: The first voters; nil means all nodes of the configuration, or of the

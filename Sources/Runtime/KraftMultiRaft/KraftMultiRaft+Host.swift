@@ -79,6 +79,14 @@ extension KraftMultiRaft: ClusterHost {
         await descriptions?.write(description, of: keyspace)
     }
 
+    package func arguments(of keyspace: GroupName) async -> ArgumentHistory? {
+        await argumentFiles?.read(keyspace)
+    }
+
+    package func setArguments(_ arguments: ArgumentHistory?, of keyspace: GroupName) async {
+        await argumentFiles?.write(arguments, of: keyspace)
+    }
+
     package func note(ofSoleVoter voter: NodeID, of name: GroupName) async -> UInt64? {
         await notes(ofSoleVoter: voter)?.read(name)
     }
@@ -110,6 +118,10 @@ extension KraftMultiRaft: ClusterHost {
         throws(KraftError)
     {
         guard clientAddress == nil, driver.acceptsRequests else { return }
+        // The name may have had no address when the node started.
+        if let local = try? address.local() {
+            try configuration.checkProtection(of: "client", at: local)
+        }
         do throws(LoopError) {
             let port = try ClientPort(driver, configuration, listen: address) {
                 [weak keyspaces, unowned driver, gate = configuration.gate] request, identity, then

@@ -21,7 +21,7 @@
             let node: NodeID = reader.node()
             let listen: HostPort = reader.listener(.listen)
             let advertise: HostPort? = reader.advertise()
-            let folder: String = reader.value(.dataDirectory, "a folder's path") { $0 }
+            let folder: String = reader.dataDirectory { LogFolder.owner(of: $0) != nil }
             let others = PeerSettings(
                 reader, node: node, listen: listen, advertise: advertise, isFolderUsed: false)
             self.init(
@@ -30,6 +30,7 @@
             self.advertise = advertise?.description
             clusterID = reader.clusterID()
             awaitsInitialization = reader.foundsOnInit()
+            isInsecure = reader.toggle(.insecure)
             datacenter = reader.datacenter()
             if reader.text(.logLevel) != nil { logger.logLevel = reader.logLevel() }
             TimingSettings(reader).apply(to: &timing)
@@ -42,7 +43,7 @@
         /// The settings that `init(reader:)` applies.
         private static let fields: Set<SettingsField> = [
             .id, .dataDirectory, .listen, .advertise, .clusterID, .peers, .join, .founding,
-            .placement,
+            .placement, .insecure,
             .datacenter, .heartbeatMilliseconds, .electionMilliseconds, .leaseMilliseconds,
             .catchUpMilliseconds, .snapshotEntries, .snapshotBytes, .snapshotMilliseconds,
             .snapshotRate, .logSegmentBytes, .logBudgetBytes, .diskIO, .maxMemory, .logLevel,

@@ -14,6 +14,17 @@ extension SettingsReader {
         value(.id, "a node's number, from 1") { UInt32($0).flatMap { $0 > 0 ? NodeID($0) : nil } }
     }
 
+    /// An empty setting is an error, because the default folder would begin empty.
+    ///
+    /// - Parameter isUsed: Whether a node has run on a folder.
+    package func dataDirectory(isUsed: (String) -> Bool) -> String {
+        let path: String = value(.dataDirectory, "a folder's path") { $0 }
+        if isEmpty(.dataDirectory), !isWrong(.dataDirectory), !isUsed(path) {
+            refuse(.dataDirectory, "is empty; name the node's folder, or remove the setting")
+        }
+        return path
+    }
+
     package func clusterID() -> String {
         value(.clusterID, "1 to 128 bytes") { $0.utf8.count <= 128 ? $0 : nil }
     }

@@ -77,25 +77,23 @@ package final class SettingsReader {
                 + "folder was made with it")
     }
 
-    /// Warns if a variable hides another path in the file. An image may set the variable without
-    /// the knowledge of whoever wrote the file.
-    package func warnIfPathIsHidden(_ field: SettingsField, environment: [String: String]) {
-        guard let (entry, index) = found[field], environment[entry.origin] != nil,
-            let hidden = layers[(index + 1)...].compactMap({ $0.entries[field] }).first
-        else { return }
-        let path: String?
-        do {
-            path = try SettingsText(environment: environment).value(of: hidden, isPath: true)
-        } catch {
-            path = hidden.text
+    /// The paths that lower layers give for a setting, and that a variable hides. An image may set the
+    /// variable without the knowledge of whoever wrote the file.
+    package func pathsHidden(byVariableOf field: SettingsField, environment: [String: String])
+        -> [(path: String, origin: String)]
+    {
+        guard let (entry, index) = found[field], environment[entry.origin] != nil else { return [] }
+        return layers[(index + 1)...].compactMap { $0.entries[field] }.compactMap { hidden in
+            let path: String?
+            do {
+                path = try SettingsText(environment: environment).value(of: hidden, isPath: true)
+            } catch {
+                path = hidden.text
+            }
+            guard let path, ![path, path + "/"].contains(entry.text), path != entry.text + "/"
+            else { return nil }
+            return (path, hidden.origin)
         }
-        guard let path, ![path, path + "/"].contains(entry.text), path != entry.text + "/" else {
-            return
-        }
-        warnings.append(
-            "\(field.rawValue): '\(entry.text)' (\(entry.origin)) takes precedence over '\(path)' "
-                + "(\(hidden.origin)). To use the file's value, set \(entry.origin) to an empty text"
-        )
     }
 
     // MARK: Values
@@ -135,6 +133,13 @@ package final class SettingsReader {
     package func items(_ field: SettingsField) -> [String] {
         let text = (text(field) ?? "").replacing(/\s*=\s*/, with: "=")
         return text.split { ",;".contains($0) || $0.isWhitespace }.map(String.init)
+    }
+
+    package func toggle(_ field: SettingsField) -> Bool {
+        value(field, "true or false") { text in
+            let words: [String] = ["true", "1", "yes", "on", "false", "0", "no", "off"]
+            return words.firstIndex(of: text.lowercased()).map { $0 < 4 }
+        }
     }
 
     package func list(_ field: SettingsField, _ expected: String, _ isLegal: (String) -> Bool)

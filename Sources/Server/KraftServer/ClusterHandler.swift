@@ -354,7 +354,9 @@ final class ClusterHandler: Sendable {
                 ClusterHealth(status).reasons.prefix(1)
                 + status.neededDialFailures.map(\.description)
             var fault = HTTPFault(.unavailable, causes.joined(separator: "; "))
-            if status.awaitsInitialization, !status.isShutOut { fault.cause = .unfounded }
+            if status.foundingDelay != nil, !status.isShutOut, !status.isJoining {
+                fault.cause = .unfounded
+            }
             throw fault
         }
     }

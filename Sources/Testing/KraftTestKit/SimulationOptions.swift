@@ -39,6 +39,7 @@ public struct SimulationOptions: Sendable {
     package var finalFormat: FormatVersion { beginsWithOldestFormat ? .rehearsal : newestFormat }
     /// How many nodes found the cluster, counted from node 1; nil means all. The others are spare.
     package var founderCount: Int?
+    package var foundingRule: FoundingRule = .atOnce
     /// The nodes that a starting node asks for the others. If nil, only joining nodes ask, and they ask all.
     package var seeds: [NodeID]?
     /// What the founders are told about the cluster's beginning.

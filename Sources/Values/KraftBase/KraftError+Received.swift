@@ -6,10 +6,6 @@ import RaftCore
 /// An answer names its reason. The directory's replies have no field for that name, so their messages
 /// decide, and must not change.
 extension KraftError {
-    /// Why a node isn't ready before its cluster is founded.
-    package static let unfoundedText: String =
-        "this node waits for its cluster; found one with 'kraft-node init'"
-
     package static func lockedForTooLong(_ group: GroupName?) -> KraftError {
         KraftError(.unavailable, "a transaction has locked the key for too long", group: group)
             .with(reason: .lockedForTooLong)
@@ -97,6 +93,16 @@ package enum HandshakeRefusal: CaseIterable, Sendable {
             "node \(node) is a member with another data folder; let it leave first, with \(leave)"
         case .movedCopy: "node \(node) \(Self.movedCopyText)"
         }
+    }
+
+    /// Whether a seed's refusal shows that it runs in a cluster to which the node's folder doesn't
+    /// belong. Other refusals may pass, or say only that the seed is no member itself.
+    package static func isOfAnotherCluster(_ text: String, about node: NodeID) -> Bool {
+        [
+            "it belongs to cluster ", "it claims to be node \(node),",
+            "node \(node) is not a member, and its folder", "conflict: node \(node) was founded",
+            takenID.text(about: node),
+        ].contains { text.utf8.starts(with: $0.utf8) }
     }
 
     /// Nil for any other text, which is only shown to the operator.

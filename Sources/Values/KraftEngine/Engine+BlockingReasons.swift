@@ -8,7 +8,10 @@ extension Engine {
     /// disagree about the group's first members, too few voters are available, a backup is being
     /// restored, or the replica here has stopped applying.
     package func blockingReason(of slot: GroupSlot) -> String? {
-        if isOutvoted, let conflict = foundingConflict { return conflict.description }
+        if isOutvoted, let reason = foreignCluster ?? foundingConflict?.description {
+            return reason
+        }
+        if let foundingDelay { return foundingDelay }
         if groups[slot].isClosed, wantOfVoters(in: slot) == nil {
             return "a backup is being restored. If that was interrupted, run the restore again"
         }

@@ -29,6 +29,8 @@ package struct Engine: ~Copyable {
     /// Too few nodes are known to agree with this one about how the cluster began, so it serves
     /// nothing.
     var isOutvoted = false
+    /// Until the cluster begins, no group holds an election: see `Engine+Beginning`.
+    var awaitsBeginning: Bool = false
     /// After a recovery of volumes, two groups may own a key, and one of them will delete its copy.
     /// This says which groups take no commands meanwhile.
     package var awaitsReassignment: (@Sendable (GroupName) -> Bool)?
@@ -201,6 +203,7 @@ package struct Engine: ~Copyable {
         // Remove snapshots that were captured or fetched, but never recorded in the log.
         for name in snapshotNames { release(name) }
         restoreRoster(recovered.lists, now: now)
+        restoreBeginning()
         // Remove the half-written groups of an interrupted `QuorumRecovery`.
         for draft in recovered.groups where QuorumRecovery.isDraft(draft.name) {
             let record = GroupRecord(

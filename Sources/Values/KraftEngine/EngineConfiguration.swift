@@ -32,6 +32,7 @@ public struct EngineConfiguration: Sendable {
     /// Whether `founding` was only derived from the list of peers. It may then be wrong, because a
     /// node that was added later has such a list too.
     package var isFoundingAssumed = false
+    package var foundingRule: FoundingRule = .atOnce
     /// The timeouts and intervals of elections, heartbeats and connections.
     public var timing = Timing()
     /// The sizes of the write-ahead log.

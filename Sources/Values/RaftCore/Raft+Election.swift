@@ -25,6 +25,12 @@ extension Raft {
         armElection(after: delay, now: now)
     }
 
+    /// Draws another time for an election that has fallen due while the owner sent no ticks. All
+    /// replicas would otherwise campaign at once.
+    package mutating func redrawOverdueElection(now: Instant) {
+        if electionDeadline <= now, !isAlone { armElection(after: .zero, now: now) }
+    }
+
     /// Whether `message` may make this replica stop supporting its leader. If so, the owner first
     /// calls `holdVotes` with what its node has promised that leader.
     ///

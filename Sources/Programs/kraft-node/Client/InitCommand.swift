@@ -1,15 +1,14 @@
 import ArgumentParser
 import KraftBodies
 
-/// `kraft-node init`: bootstraps ("founds") a cluster whose nodes wait for this command. Nodes with
-/// `--founding on-init` never bootstrap by themselves, so a node that comes back with an empty disk
-/// can't begin a second cluster.
+/// `kraft-node init`: bootstraps ("founds") a cluster that doesn't begin by itself, because its nodes
+/// have `--founding on-init` or because some of its first nodes are missing.
 struct InitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "init", abstract: "Founds a cluster whose nodes run with --founding on-init.",
+        commandName: "init", abstract: "Founds a cluster that waits for it, or for a missing node.",
         discussion: """
             Run it once, against any of the nodes in --peers. It changes nothing in a cluster that has \
-            been founded.
+            been founded. Never run it on nodes that have lost their data folders.
             """)
 
     @OptionGroup var options: ClientOptions

@@ -84,9 +84,6 @@ struct NodeClient {
                 complaints.append(
                     (others != nil ? "\(node.url): " : "")
                         + (error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)"))
-                if error?.code == "unavailable", !isQuiet, await isUnfounded(node) {
-                    complaints.append(KraftError.unfoundedText)
-                }
                 if answer.status == 400, !isQuiet,
                     let reason = await NodeClient.reasonTooOld(of: node)
                 {
@@ -189,16 +186,6 @@ struct NodeClient {
     {
         let request = HTTPClientRequest(.get, "\(node.url)/readyz", credentials: node.credentials)
         return try? await HTTPClient.shared.send(request, timeout: timeout)
-    }
-
-    /// Whether the node waits for its cluster to be bootstrapped. Its services only report that
-    /// they find no group, so this asks `/readyz` for the real reason.
-    private func isUnfounded(_ node: Node) async -> Bool {
-        guard let info = try? await NodeClient.readiness(of: node)?.json(ErrorInfo.self) else {
-            return false
-        }
-        return KraftError(received: .unavailable, info.error.message, reason: info.error.reason)
-            .reason == .unfounded
     }
 
     static func exit(status: Int, isDetailed: Bool = false) -> ExitCode {

@@ -32,16 +32,6 @@ extension NodeRunner {
                 "the data folder is unused and neither peers nor join is set: this node is a cluster of its own",
                 metadata: ["folder": "\(settings.dataDirectory)"])
         }
-        if case .founder = entry.record.origin, let routing = entry.record.routing,
-            settings.isRoutingGiven,
-            routing != settings.routing, routing != settings.routing.withWholeKeys
-        {
-            logger.warning(
-                "the data folder's router and groups take precedence over the settings",
-                metadata: [
-                    "router": "\(routing.name)", "groups": "\(routing.groupCount)",
-                ])
-        }
         return entry
     }
 

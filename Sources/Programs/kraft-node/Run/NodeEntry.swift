@@ -1,3 +1,4 @@
+import KraftKeyValueService
 import KraftMultiRaft
 import KraftSettings
 
@@ -28,6 +29,9 @@ struct NodeEntry: Equatable {
             // The founders' settings decide the placement, and later starts without the flag keep it.
             if let given = settings.placement, stored.origin != .joined { record.placement = given }
             isChanged = record != stored
+            if stored.origin != .joined, let routing = stored.routing {
+                try NodeEntry.check(settings, against: routing)
+            }
         } else if join.isEmpty {
             if peers.isEmpty {
                 peers = [settings.node: (settings.advertise ?? settings.listen).description]
@@ -60,6 +64,23 @@ struct NodeEntry: Equatable {
         ]
         address = choices.compactMap { $0 }.first(where: \.isDialable)
         if listed?.port == 0 { peers[settings.node] = nil }
+    }
+
+    /// Refuses an edit of the router or the number of groups, which would have no effect.
+    private static func check(_ settings: NodeSettings, against founded: BootstrapRouting)
+        throws(NodeFailure)
+    {
+        guard
+            settings.isRouterGiven
+                && ![settings.routing.name, settings.routing.withWholeKeys.name].contains(
+                    founded.name)
+                || settings.isGroupCountGiven && settings.groupCount != founded.groupCount
+        else { return }
+        throw NodeFailure(
+            NodeExit.usage,
+            "router, groups: the cluster in this data folder began with --router \(founded.name) "
+                + "--groups \(founded.groupCount). Give those or none, and change the groups with "
+                + "'kraft-node group split' and 'kraft-node group merge'")
     }
 
     /// How the cluster began. Nodes refuse peers that disagree about this.

@@ -43,6 +43,7 @@ extension NodeRunner {
                 try await tasks.waitForAll()
             }
             manager.electFirstLeaders(of: names.filter { !held.contains($0) })
+            if !voters.isEmpty { try await manager.checkFoundingCopies(settings.copies) }
         } catch let error as KraftError {
             throw error
         } catch {

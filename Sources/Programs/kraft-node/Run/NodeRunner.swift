@@ -76,6 +76,7 @@ struct NodeRunner {
             configuration.info = info(
                 http: settings.reachableHTTP(own: entry.address), entry.record, protection)
             try requirement(protection).checkFolder()
+            try PortCheck(settings: settings, logger: logger).checkProtection(by: configuration)
             try VolumeService.applyPlan(in: settings.dataDirectory, logger)
             let manager = try KraftMultiRaft(configuration)
             try await manager.start()
@@ -215,7 +216,6 @@ struct NodeRunner {
                 await manager.shutdown()
             }
             if !isOpen {
-                logger.notice("this node waits for its cluster; found one with 'kraft-node init'")
                 tasks.addTask {
                     do throws(KraftError) { try await openGroups(manager, entry) } catch {
                         post.yield(.notOpened(error))

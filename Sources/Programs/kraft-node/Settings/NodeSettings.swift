@@ -44,7 +44,8 @@ struct NodeSettings: Equatable {
     /// What the data folder remembers from earlier starts.
     let known: KnownFolder
     let isListenGiven: Bool
-    let isRoutingGiven: Bool
+    let isRouterGiven: Bool
+    let isGroupCountGiven: Bool
     private(set) var warnings: [String] = []
 
     typealias Placement = PlacementSetting
@@ -69,11 +70,19 @@ struct NodeSettings: Equatable {
     ) throws(SettingsError) {
         let reader = SettingsReader(layers: layers, environment: environment)
         reader.keepLiteral(.dataDirectory) { folder($0).owner != nil }
-        dataDirectory = reader.value(.dataDirectory, "a folder's path") {
-            $0.hasPrefix("~") ? "./" + $0 : $0
-        }
-        reader.warnIfPathIsHidden(.dataDirectory, environment: environment)
+        let path: String = reader.dataDirectory { folder($0).owner != nil }
+        dataDirectory = path.hasPrefix("~") ? "./" + path : path
         var known = reader.isWrong(.dataDirectory) ? KnownFolder() : folder(dataDirectory)
+        for hidden in reader.pathsHidden(byVariableOf: .dataDirectory, environment: environment) {
+            let text: String =
+                "hides '\(hidden.path)' (\(hidden.origin)). Remove one of the two, or set the "
+                + "variable to an empty text"
+            if known.owner == nil, folder(hidden.path).owner != nil {
+                reader.refuse(.dataDirectory, "'\(path)' is unused, and \(text)")
+            } else {
+                reader.warnings.append("data-dir: '\(path)' \(text)")
+            }
+        }
         // A node that was never let in may start afresh, with other ids.
         if known.isJoining, reader.text(.peers) ?? reader.text(.join) != nil {
             known = KnownFolder()
@@ -102,7 +111,8 @@ struct NodeSettings: Equatable {
             BootstrapRouting(kind: $0.lowercased().replacing("_", with: "-"), groupCount: 1)
         }
         (router, hashing) = (routing.kind, routing.hashing)
-        isRoutingGiven = reader.text(.router) != nil || reader.text(.groups) != nil
+        isRouterGiven = reader.text(.router) != nil
+        isGroupCountGiven = reader.text(.groups) != nil
         foundsOnInit = reader.foundsOnInit()
         placement = reader.placement()
         copies = reader.optional(.copies, "a number from 1 to 8") {

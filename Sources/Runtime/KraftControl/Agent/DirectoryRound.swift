@@ -177,6 +177,7 @@ struct DirectoryRound {
                     kraft.keyspaces.partitionKey(named: keyspace.string) == nil
                 {
                     await kraft.store(nil, of: keyspace)
+                    await kraft.setArguments(nil, of: keyspace)
                 }
             }
             try await kraft.removeGroup(group, id, at: epochs[id], isReplaced: isReplaced)

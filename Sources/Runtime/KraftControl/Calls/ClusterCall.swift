@@ -202,7 +202,8 @@ extension KraftCluster {
             } catch {
                 guard error.code == .unavailable, error.group == .directory, kraft.adapters != nil
                 else { throw error }
-                return .retry(after: error)
+                guard let delay = await kraft.foundingDelay else { return .retry(after: error) }
+                return .retry(after: KraftError(.unavailable, delay, group: .directory))
             }
         }
     }

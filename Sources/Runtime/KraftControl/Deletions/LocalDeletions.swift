@@ -77,6 +77,7 @@ extension KraftClusterNode {
         agent.state.withLock { $0.placed[name] = nil }
         let hadNote: Bool = host.control.soleVoters.forget(name)
         await host.store(nil, of: name)
+        await host.setArguments(nil, of: name)
         let registry: Keyspaces = keyspaces
         _ = await host.adapters?.run { adapter in
             // The provider may belong to a later opening, which registers its keyspace first.

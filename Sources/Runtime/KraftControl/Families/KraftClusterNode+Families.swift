@@ -76,7 +76,8 @@ extension KraftClusterNode {
             if try await agent.wait(until: deadline, for: { $0.learned.isReady(keyspace: name) }) {
                 return keyspace
             }
-            let reason: String = keyspace.table.foundingDelay ?? "\(name) doesn't serve yet"
+            let reason: String =
+                await foundingDelay ?? keyspace.table.foundingDelay ?? "\(name) doesn't serve yet"
             throw KraftError(.outcomeUnknown, "\(reason). It may still be created: repeat the call")
         } catch {
             // This node must not go on asking: the keyspace may be created and deleted before it hears of that.

@@ -18,6 +18,7 @@ public struct GroupOptions: Sendable {
     public var adapter: String?
     /// Lets the group begin empty if this node was its only voter and has lost its data folder.
     /// Otherwise opening the group throws `configuration`, provided that another node remembers it.
+    /// It also lets the group begin beside one of the same name on other nodes.
     /// Set this for one start, or always if the program can rebuild the data.
     public var acceptsLoss: Bool = false
     /// For a group of a keyspace: returns the keys that the group owns before they first change.

@@ -14,7 +14,8 @@ struct ExistingGroup: Codable, Sendable {
 /// Keeps `createGroup` from founding a second group of a name.
 ///
 /// A group's id comes from its first voters. If a program's `voters` or `peers` are edited, a node that
-/// lacks the group would create another, empty one, and both would stop serving when they meet.
+/// lacks the group would create another, empty one. Both would stop serving if they met, and otherwise
+/// the empty one would serve.
 extension KraftClusterNode {
     /// Asks the other nodes whether they use groups of these names that began with other voters. Only
     /// the nodes that are alive are heard.
@@ -26,7 +27,7 @@ extension KraftClusterNode {
     ) async throws(KraftError) {
         guard let first = names.first else { return }
         let adapter: AdapterControl = try await adapter(named: options.adapter)
-        try await untilBegun(first)
+        try await untilGroupsMayBeCreated(first)
         let voters: [NodeID] = voters ?? adapter.nodes
         guard voters.contains(node) else { return }
         try await deleteReplicas(ofDeletedGroups: names, voters: voters, on: adapter)
@@ -58,12 +59,12 @@ extension KraftClusterNode {
             let fault: String =
                 "the group exists on the nodes \(group.members), and began with other voters. "
                 + "Add this node with changeMembers"
-            // Groups without a common node never meet, and a program may want one on each node.
+            // Groups without a common node never meet, so nothing else would show the mistake.
             guard group.members.contains(where: voters.contains) else {
-                logger.warning(
-                    "a separate group of this name is created here",
-                    metadata: ["group": "\(name)", "reason": "\(fault)"])
-                continue
+                if options.acceptsLoss { continue }
+                throw KraftError(
+                    .conflict, "voters: \(fault), or give the second group another name",
+                    group: name)
             }
             // A group that can't elect a leader takes no data, and a program may just not use it.
             guard 2 * voters.count(where: { !group.members.contains($0) }) <= voters.count else {

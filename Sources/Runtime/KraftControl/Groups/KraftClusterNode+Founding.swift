@@ -1,13 +1,12 @@
 import KraftDirectory
 
-/// Bootstrap: decides when a node with an unused data folder may create groups, and thereby found a
-/// cluster.
+/// Bootstrap: decides when nodes with unused data folders begin a cluster.
 ///
-/// A new node and a node that has lost its disk look the same. If the latter created its groups
-/// again, it could start a second, empty cluster. So `createGroup` first waits in `untilBegun`.
+/// That is when all first nodes have met, or at `initializeCluster`. Until then the engines hold no
+/// elections (`Engine+Beginning`), so a program can open its nodes one after another.
 extension KraftClusterNode {
-    /// Founds a cluster whose nodes have `KraftConfiguration.awaitsInitialization`. A waiting
-    /// `createGroup` then continues on this node, and on the other nodes as soon as this node has a
+    /// Founds a cluster whose nodes have `KraftConfiguration.awaitsInitialization`, or one that is to
+    /// begin without some of its first nodes. The other nodes follow as soon as this node has a
     /// group. Call this once, on any of the first nodes, and not at each start.
     ///
     /// - Returns: False if the cluster was founded already.
@@ -25,6 +24,7 @@ extension KraftClusterNode {
         guard !configuration.joins else {
             throw KraftError(.conflict, "this node is to join a cluster, so it can't found one")
         }
+        node.wasInitialized.store(true, ordering: .relaxed)
         return try await beginCluster(on: node)
     }
 
@@ -35,24 +35,45 @@ extension KraftClusterNode {
         }
     }
 
-    /// Waits until groups may be created. A node that founds a cluster by itself listens for a
-    /// while first. If the node has merely lost its data, that gives the peers that remember it
-    /// time to shut it out.
-    package func untilBegun(_ group: GroupName) async throws(KraftError) {
-        while true {
-            let node = try await host.startedAdapters(for: group)
-            if await node.hasBegun() { return }
-            if !configuration.awaitsInitialization, node.listensUntil <= Environment.now {
-                try await beginCluster(on: node)
-                return
+    /// Whether an operator vouches that the cluster was new when it began.
+    var isInitializedByHand: Bool {
+        configuration.awaitsInitialization
+            || host.adapters?.wasInitialized.load(ordering: .relaxed) == true
+    }
+
+    /// See `Engine.foundingDelay`.
+    package var foundingDelay: String? { get async { await inspect { $0.foundingDelay } ?? nil } }
+
+    /// Says whether the cluster has begun. A node with an unused folder listens for a while first, so
+    /// that peers which remember another folder can shut it out. If the cluster hasn't begun by then,
+    /// a task goes on watching.
+    ///
+    /// - Throws: `configuration` if the node's seeds belong to another cluster than its folder.
+    func listenForCluster(_ group: GroupName) async throws(KraftError) -> Bool {
+        let node: NodeAdapters = try await host.startedAdapters(for: group)
+        try await checkSeeds(on: node)
+        while try await !beginIfDue(on: node) {
+            guard Environment.now < node.listensUntil else {
+                watchForBeginning(on: node)
+                return false
             }
+            try await pause(until: Environment.now + .milliseconds(20), group)
+        }
+        return true
+    }
+
+    /// Waits until groups may be created. With `awaitsInitialization`, that is when the cluster has
+    /// begun.
+    package func untilGroupsMayBeCreated(_ group: GroupName) async throws(KraftError) {
+        while try await !listenForCluster(group), configuration.awaitsInitialization {
             try await pause(until: Environment.now + .milliseconds(20), group)
         }
     }
 
-    /// Waits like `untilBegun`, and says whether this founder may create the cluster's first groups.
+    /// Waits like `untilGroupsMayBeCreated`, and says whether this founder may create the cluster's
+    /// first groups.
     package func mayCreateFirstGroups() async throws(KraftError) -> Bool {
-        try await untilBegun(.directory)
+        try await untilGroupsMayBeCreated(.directory)
         return await inspect { $0.hasReturnedToGrownCluster } != true
     }
 
@@ -66,6 +87,44 @@ extension KraftClusterNode {
             })
     }
 
+    private func checkSeeds(on node: NodeAdapters) async throws(KraftError) {
+        guard configuration.joins || configuration.hasSeeds else { return }
+        await Backoff().poll(until: node.listensUntil + configuration.requestTimeout) {
+            await inspect { $0.isCheckingSeeds } != true
+        }
+        if case let reason?? = await inspect({ $0.foreignCluster }) {
+            throw KraftError(.configuration, reason)
+        }
+    }
+
+    /// Begins the cluster if all first nodes have met. Returns whether it has begun, here or elsewhere.
+    private func beginIfDue(on node: NodeAdapters) async throws(KraftError) -> Bool {
+        if await node.hasBegun() { return true }
+        guard !configuration.awaitsInitialization,
+            configuration.joins || node.listensUntil <= Environment.now,
+            await inspect({ $0.hasMetFounders }) == true
+        else { return false }
+        try await beginCluster(on: node)
+        return true
+    }
+
+    private func watchForBeginning(on node: NodeAdapters) {
+        let isWatched: Bool = node.isWatched.exchange(true, ordering: .relaxed)
+        guard !isWatched else { return }
+        Environment.spawn { [host] in
+            var logged: String?
+            await Backoff(from: .milliseconds(20), upTo: .milliseconds(100)).poll {
+                guard host.adapters != nil else { return true }
+                if (try? await host.beginIfDue(on: node)) != false { return true }
+                if let delay = await host.foundingDelay, delay != logged {
+                    host.logger.notice("\(delay)")
+                    logged = delay
+                }
+                return false
+            }
+        }
+    }
+
     /// Founds the cluster, in the newest format. Returns false if it was founded already.
     @discardableResult
     private func beginCluster(on node: NodeAdapters) async throws(KraftError) -> Bool {
@@ -75,7 +134,7 @@ extension KraftClusterNode {
                 try await adapter.change { engine, _ in engine.foundCluster() }
             }
         }
-        return node.begin()
+        return await node.begin()
     }
 
     private func pause(

@@ -1,6 +1,6 @@
 /// Opens groups on this node, and controls who leads them.
 extension KraftClusterNode {
-    /// Opens or creates a group, once the cluster has been founded.
+    /// Opens or creates a group.
     ///
     /// - Parameter voters: Nil means all nodes of the adapter.
     /// - Parameter isChecked: Whether the caller has checked the machine, and the group's folder.
@@ -9,7 +9,7 @@ extension KraftClusterNode {
         _ make: @Sendable () -> Machine
     ) async throws(KraftError) -> OpenedGroup {
         let adapter: AdapterControl = try await adapter(named: options.adapter)
-        try await untilBegun(name)
+        try await untilGroupsMayBeCreated(name)
         if !isChecked { try Machine.checkMigrations(of: make) }
         let box: MachineBox = MachineBox.wrapping(make())
         if !isChecked, self.opened(name) == nil {

@@ -43,6 +43,10 @@ package protocol ClusterHost: AnyObject, KraftClusterNode {
     func hasDescriptionFile(of keyspace: GroupName) async -> Bool
     /// Nil removes the description. A failure is only logged.
     func store(_ description: KeyspaceDescription?, of keyspace: GroupName) async
+    /// Nil if the data folder has none.
+    func arguments(of keyspace: GroupName) async -> ArgumentHistory?
+    /// Nil removes them. A failure is only logged.
+    func setArguments(_ arguments: ArgumentHistory?, of keyspace: GroupName) async
     /// The id of the data folder in which another node was the only voter of a group or keyspace.
     func note(ofSoleVoter voter: NodeID, of name: GroupName) async -> UInt64?
     /// Nil removes the note. A failure is only logged.

@@ -123,6 +123,10 @@ package final class NodeAdapters: Sendable {
     let listensUntil: ContinuousClock.Instant
     private let index: @Sendable (GroupName) throws(KraftError) -> Int
     private let isBegun: Atomic<Bool> = Atomic(false)
+    /// Whether a task waits for the cluster to begin.
+    let isWatched: Atomic<Bool> = Atomic(false)
+    /// Whether `initializeCluster` has founded the cluster on this node.
+    let wasInitialized: Atomic<Bool> = Atomic(false)
 
     /// - Parameter index: The adapter that a group is on; 0 if the group isn't here.
     package init(
@@ -165,12 +169,17 @@ package final class NodeAdapters: Sendable {
     /// Whether the cluster has been founded, here or on a connected node.
     func hasBegun() async -> Bool {
         if isBegun.load(ordering: .relaxed) { return true }
-        guard await inspect({ $0.hasBegun })?.contains(true) == true else { return false }
-        begin()
+        guard let found = await inspect({ $0.hasBegun }), found.contains(true) else { return false }
+        // An engine that knows it holds elections already.
+        if found.contains(false) { await begin() } else { isBegun.store(true, ordering: .relaxed) }
         return true
     }
 
-    /// Marks the cluster as founded. Returns false if it was founded already.
+    /// Marks the cluster as founded, and lets all adapters hold elections. Returns false if it was
+    /// founded already.
     @discardableResult
-    func begin() -> Bool { !isBegun.exchange(true, ordering: .relaxed) }
+    func begin() async -> Bool {
+        for adapter in all { try? await adapter.change { engine, now in engine.begin(now: now) } }
+        return !isBegun.exchange(true, ordering: .relaxed)
+    }
 }

@@ -98,11 +98,12 @@ extension KeyspaceOpening {
     /// Makes the agent take no more replicas of the keyspace.
     private func endPlacement() { agent.state.withLock { $0.placed[wanted.name] = nil } }
 
-    /// Waits for the directory to have the groups founded. If that takes too long, the opening returns
-    /// all the same, and the keyspace's calls wait instead.
+    /// Waits for the directory to have the groups founded. If that takes too long, or the cluster
+    /// hasn't begun, the opening returns all the same, and the keyspace's calls wait instead.
     private func awaitFounding(of table: KeyspaceTable) async throws(KraftError) {
         table.beginFounding()
         defer { if agent.table.isReady(keyspace: wanted.name) { table.endFounding() } }
+        guard hasBegun else { return }
         try await agent.awaitFounding(
             of: wanted.name, until: deadline, timeout: kraft.configuration.requestTimeout)
     }

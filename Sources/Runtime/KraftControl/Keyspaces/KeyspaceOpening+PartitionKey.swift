@@ -17,7 +17,7 @@ extension KeyspaceOpening {
         let isPlaced: Bool = await kraft.cluster.hasDirectory()
         let holdsGroups: Bool = await kraft.holdsGroups(of: table)
         // Other openings wait for the directory later, and `learnListedClaims` checks them.
-        if isPlaced, !holdsGroups, table.partitionKey.isDeclared, !request.isMember {
+        if isPlaced, hasBegun, !holdsGroups, table.partitionKey.isDeclared, !request.isMember {
             try await kraft.agent.awaitFreshTable(until: deadline)
         }
         let directory: DirectoryTable = kraft.agent.table

@@ -117,7 +117,7 @@ extension KeyspaceOpening {
             keyspace.unverified?.verifyInBackground(on: kraft)
         case .foundOnceHeard:
             // `origin` is only a guess here, so the task begins again with what the program has asked for.
-            kraft.foundOnceHeard(keyspace.table, voters: requestedVoters) { [kraft] in
+            kraft.foundOnceHeard(keyspace.table, as: self) { [kraft] in
                 await keyspace.open(kraft, $0, $1)
             }
         case .storeDescription:

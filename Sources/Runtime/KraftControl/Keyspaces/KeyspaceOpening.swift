@@ -24,10 +24,14 @@ struct KeyspaceOpening: Sendable {
     }
 
     let kraft: any ClusterHost
+    /// The table that the program's arguments describe. That of `origin` overrules it.
+    let given: KeyspaceTable
     let request: OpeningRequest
     let adapter: AdapterControl
     /// The first voters that the program's arguments imply. Those of `origin` overrule them.
     let requestedVoters: [NodeID]
+    /// False if the cluster has yet to begin, so that the opening must not wait for the directory.
+    let hasBegun: Bool
     /// See `OpeningFacts.wasAlone`.
     let wasAlone: Bool
     let origin: KeyspaceOrigin

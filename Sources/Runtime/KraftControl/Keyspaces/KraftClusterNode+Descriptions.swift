@@ -19,14 +19,12 @@ struct KeyspaceOrigin: Sendable {
 }
 
 extension KraftClusterNode {
-    /// Finds out what a keyspace was created with, and warns if the program says otherwise. Creates
-    /// and stores nothing.
+    /// Finds out what a keyspace was created with. Creates and stores nothing.
     ///
     /// - Parameter voters: The first voters that the program's arguments imply.
-    /// - Parameter areChosen: Whether the program has given `voters` or `copies`.
     /// - Parameter isOnDemand: Whether the keyspace is created only at its first use.
     func origin(
-        of given: KeyspaceTable, voters: [NodeID], areChosen: Bool, isOnDemand: Bool
+        of given: KeyspaceTable, voters: [NodeID], isOnDemand: Bool
     ) async throws(KraftError) -> KeyspaceOrigin {
         let name: GroupName = try GroupName(checking: given.name)
         var origin = KeyspaceOrigin(table: given, voters: voters, source: .settled)
@@ -48,16 +46,6 @@ extension KraftClusterNode {
             }
         } else if !isPlaced {
             origin = try await undescribedOrigin(of: given, name, voters, isOnDemand: isOnDemand)
-        }
-        if origin.table !== given {
-            logger.warning(
-                "the keyspace keeps its first groups: change them with cluster.split and cluster.merge",
-                metadata: ["keyspace": "\(name)"])
-        }
-        if areChosen, !origin.voters.isEmpty, !isPlaced, origin.voters.sorted() != voters.sorted() {
-            logger.warning(
-                "the keyspace keeps its first voters: change a group's members with changeMembers",
-                metadata: ["keyspace": "\(name)"])
         }
         return origin
     }

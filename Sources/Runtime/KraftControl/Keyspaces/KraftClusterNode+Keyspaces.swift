@@ -15,8 +15,9 @@ extension KraftClusterNode {
     /// those that are split off them later `accounts.2.5`. Give no other group such a name, and
     /// don't remove these.
     ///
-    /// Waits until the node has started, and the keyspace's groups here have read their snapshots.
-    /// With automatic placement, the call also waits for the groups to be created, until no creation has
+    /// Waits until the node has started, and the keyspace's groups here have read their snapshots. It
+    /// doesn't wait for a new cluster to begin; the keyspace's calls do.
+    /// With automatic placement in a cluster that has begun, the call also waits for the groups to be created, until no creation has
     /// advanced for `requestTimeout`. They are created when enough nodes have made the call.
     /// If the keyspace is being deleted, the call first waits for that to end, and then creates an empty one.
     ///
@@ -36,7 +37,7 @@ extension KraftClusterNode {
     ///
     /// - Throws: `badRequest` for an illegal name or impossible borders; `conflict` if one of the
     ///   groups is open with another type, the keyspace's groups contradict `routing`, or it was
-    ///   created with another router, key function or `PartitionKey`;
+    ///   created with other arguments, another key function or another `PartitionKey`;
     ///   `configuration` if the node can't listen for clients, this program can't decode a
     ///   group's snapshot, or a SQL schema is wrong or older than a folder's; `unavailable` if a
     ///   deletion of the keyspace isn't over after `requestTimeout`.

@@ -3,7 +3,7 @@ extension KraftClusterNode {
     /// Whether this node has never met a majority of its cluster, and those that it has met are enough to
     /// run groups with these voters. A cluster that an operator has initialized is known to be new.
     func couldFoundUnnoticed(with voters: [NodeID]) async -> Bool {
-        guard voters.contains(node), !configuration.awaitsInitialization else { return false }
+        guard voters.contains(node), !isInitializedByHand else { return false }
         let (met, areMajority) = await metNodes()
         return !areMajority && 2 * voters.count(where: met.contains) > voters.count
     }
@@ -11,7 +11,7 @@ extension KraftClusterNode {
     /// Why this node must not found an on-demand keyspace yet; nil if it may. Until it has met a majority,
     /// it can't know whether it has lost its data, or whether a directory creates the groups.
     func reasonToDelayFirstUse() async -> String? {
-        if await awaitsInitialization { return "the cluster isn't initialized" }
+        if let delay = await foundingDelay { return delay }
         let (met, areMajority) = await metNodes()
         guard areMajority else { return "this node hasn't met a majority of the cluster" }
         guard configuration.hasSeeds, met == [node], await host.adapters?.hasBegun() != true else {
@@ -48,26 +48,30 @@ extension KraftClusterNode {
         return true
     }
 
-    /// Creates a keyspace's first groups in the background, once a majority has told what it knows of them.
+    /// Creates a keyspace's first groups in the background, once the cluster has begun and enough
+    /// nodes have told what they know of them.
     ///
     /// - Parameter open: Opens a group with these first voters.
     func foundOnceHeard(
-        _ table: KeyspaceTable, voters: [NodeID],
+        _ table: KeyspaceTable, as opening: KeyspaceOpening,
         open: @escaping @Sendable (GroupName, [NodeID]) async -> KraftError?
     ) {
         logger.notice(
-            "the keyspace is created when a majority of the nodes is heard",
+            "the keyspace is created when enough nodes are heard",
             metadata: ["keyspace": "\(table.name)"])
         Environment.spawn { [host] in
-            await Backoff(from: .milliseconds(20), upTo: .milliseconds(250)).poll {
+            await Backoff(from: .milliseconds(20), upTo: .milliseconds(100)).poll {
+                guard let node = host.adapters, !table.isClosed else { return true }
+                guard await node.hasBegun() else { return false }
+                if host.isInitializedByHand, !table.partitionKey.isDeclared { return true }
                 let members: [PeerStatus] = await host.peers().filter { !$0.hasLeft }
-                return table.isClosed
-                    || 2 * (members.count(where: \.isAlive) + 1) > members.count + 1
+                return 2 * (members.count(where: \.isAlive) + 1) > members.count + 1
             }
             guard host.adapters != nil, !table.isClosed else { return }
             do throws(KraftError) {
                 let origin: KeyspaceOrigin = try await host.origin(
-                    of: table, voters: voters, areChosen: true, isOnDemand: false)
+                    of: table, voters: opening.requestedVoters, isOnDemand: false)
+                _ = try await opening.checkArguments(against: origin)
                 guard origin.table === table else {
                     throw KeyspaceTable.otherBorders(table.name, nil)
                 }

@@ -39,9 +39,14 @@ extension KraftClusterNode {
         guard try await opening.checkWithDirectory() else { return nil }
         if Machine.mayDeclarePartitionKey { try await opening.checkPartitionKey() }
         if let expiring = Machine.traits.expiring { try await opening.checkExpiry(of: expiring) }
+        let arguments: ArgumentHistory? = try await opening.checkArguments(against: opening.origin)
         let keyspace: KeyspaceOpening.Registration = try await opening.register(make, hosted)
         let plan = OpeningPlan(try await opening.gatherFacts(about: keyspace))
-        return try await opening.execute(plan, for: keyspace)
+        let opened: LoopKeyspace? = try await opening.execute(plan, for: keyspace)
+        if let arguments, opened != nil {
+            await host.setArguments(arguments, of: opening.wanted.name)
+        }
+        return opened
     }
 
     /// Finds out with which routing and first voters the keyspace is to be opened. Creates nothing.
@@ -49,25 +54,25 @@ extension KraftClusterNode {
         of given: KeyspaceTable, _ request: OpeningRequest, on adapter: AdapterControl
     ) async throws(KraftError) -> KeyspaceOpening {
         let voters: [NodeID] = await requestedVoters(of: request, on: adapter)
-        if !request.isOnDemand, voters.contains(node), await !cluster.hasDirectory() {
-            try await untilBegun(given.firstGroups[0])
-        }
+        let hasBegun: Bool =
+            request.isOnDemand ? true : try await listenForCluster(given.firstGroups[0])
         // Judged before the others are asked, because they may connect meanwhile.
-        var wasAlone = request.voters == nil ? false : await couldFoundUnnoticed(with: voters)
+        var wasAlone: Bool =
+            !hasBegun && voters.contains(node)
+            && (configuration.awaitsInitialization || configuration.joins)
+        if request.voters != nil, !wasAlone { wasAlone = await couldFoundUnnoticed(with: voters) }
         if given.partitionKey.isDeclared, !wasAlone, await !holdsGroups(of: given) {
             wasAlone = await couldMissRivals()
         }
         let origin: KeyspaceOrigin = try await origin(
-            of: given, voters: voters,
-            areChosen: request.voters != nil || request.settings.copies != nil,
-            isOnDemand: request.isOnDemand)
+            of: given, voters: voters, isOnDemand: request.isOnDemand)
         let wanted = NewKeyspace(
             try GroupName(checking: given.name), first: origin.table.first,
             settings: request.settings
         ).declaring(given.partitionKey)
         return KeyspaceOpening(
-            kraft: host, request: request, adapter: adapter, requestedVoters: voters,
-            wasAlone: wasAlone, origin: origin, wanted: wanted,
+            kraft: host, given: given, request: request, adapter: adapter, requestedVoters: voters,
+            hasBegun: hasBegun, wasAlone: wasAlone, origin: origin, wanted: wanted,
             deadline: Environment.now + configuration.requestTimeout)
     }
 

@@ -113,7 +113,7 @@ extension KraftClusterNode {
                 reason = await askToFound(host.table, until: deadline)
             }
             guard let reason else { return .done(()) }
-            return .retry(after: KraftError(.unavailable, reason))
+            return .retry(after: KraftError(.unavailable, await foundingDelay ?? reason))
         }
         dormancy.end()
     }

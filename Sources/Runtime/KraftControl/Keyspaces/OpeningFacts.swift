@@ -16,6 +16,7 @@ struct OpeningFacts: Sendable {
     var source: KeyspaceOrigin.Source
     /// Whether the node had met no majority of the cluster, but enough of the keyspace's voters to run its
     /// groups. Those few could found a keyspace that the others have already. See `couldFoundUnnoticed`.
+    /// Also set while the node waits to be initialized, or to be let into its cluster.
     var wasAlone: Bool
     /// Whether this call has registered the keyspace. A program may open a keyspace many times.
     var isFirstCall: Bool

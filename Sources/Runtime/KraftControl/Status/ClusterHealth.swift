@@ -87,14 +87,15 @@ public struct ClusterHealth: Hashable, Sendable {
         if let conflict = status.foundingConflict {
             add(conflict.isOutvoted ? .outvoted : .foundingConflict, "conflict: \(conflict)")
         }
+        if let reason = status.foreignCluster { add(.outvoted, reason) }
         if status.hasLeft { add(.hasLeft, "this node has left the cluster") }
         let refusal: NodeRefusal? = status.refusals.own ?? (status.isShutOut ? .otherFolder : nil)
         if let refusal {
             let remedy: String = status.refusals.remedy(refusal, for: status.node)
             add(refusal == .frozen ? .frozen : .shutOut, "this node \(refusal.text). \(remedy)")
         }
-        if status.awaitsInitialization, refusal == nil {
-            add(.notFounded, KraftError.unfoundedText)
+        if let delay = status.foundingDelay, refusal == nil, !status.isJoining {
+            add(.notFounded, delay)
         }
         if status.isJoining { add(.notJoined, "no cluster has let this node in yet") }
         if let refill = status.refill { add(.refilling, refill, on: [status.node]) }
@@ -382,8 +383,9 @@ extension Readiness.Observation {
         // Another adapter's disk may be the one that hangs.
         isDiskStalled = status.disk == .stalled && status.adapters.isEmpty
         isExcluded =
-            status.isFenced || status.hasLeft || status.isShutOut || status.awaitsInitialization
+            status.isFenced || status.hasLeft || status.isShutOut || status.foundingDelay != nil
             || status.isJoining || status.foundingConflict?.isOutvoted == true
+            || status.foreignCluster != nil
     }
 }
 

@@ -166,7 +166,7 @@ extension KraftCluster {
         let isShutOut = whole.condition.problems.contains {
             $0.code == Explanation.Code.shutOut.rawValue
         }
-        if !isShutOut, await kraft.awaitsInitialization {
+        if !isShutOut, !kraft.configuration.joins, await kraft.foundingDelay != nil {
             whole.condition.problems.append(
                 .init(.notFounded, "waits for its cluster to be founded"))
         }

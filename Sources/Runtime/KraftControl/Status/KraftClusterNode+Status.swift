@@ -121,6 +121,9 @@ extension AdapterControl {
             (status.format, status.lagging) = (engine.format, engine.nodes(lagging: .newest))
             (status.log, status.info) = (engine.logStatus, engine.info)
             status.foundingConflict = engine.foundingConflict
+            (status.foundingDelay, status.foreignCluster) = (
+                engine.foundingDelay, engine.foreignCluster
+            )
             status.sqliteVersions = engine.sqliteVersions
             if engine.isSuccessor { status.successorStores = [engine.storeID] }
         }

@@ -28,6 +28,10 @@ public struct NodeStatus: Sendable {
     public var isShutOut = false
     /// Whether the node waits for `initializeCluster`, here or on another node.
     public var awaitsInitialization = false
+    /// See `Engine.foundingDelay`.
+    package var foundingDelay: String?
+    /// See `Engine.foreignCluster`.
+    package var foreignCluster: String?
     /// Whether the node is to join a cluster, and none has let it in yet.
     public var isJoining = false
     /// The addresses of peers, and those in `join`, that this node has recently failed to connect

@@ -118,6 +118,10 @@ package struct ProblemWatch: Sendable {
                 .init(.sqliteVersions, "has another version of SQLite than others: \(versions)"))
         }
         if engine.hasLeft { condition.problems.append(.init(.hasLeft, "has left the cluster")) }
+        if engine.foreignCluster != nil {
+            condition.problems.append(
+                .init(.outvoted, "has begun a cluster of its own, but is to join another"))
+        }
         if let conflict = engine.foundingConflict {
             let text =
                 "was founded with \(conflict.own), but node \(conflict.node) with \(conflict.other)"

@@ -26,6 +26,9 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// Why no further attempt can succeed; nil while some may.
     var errorBlockingCalls: KraftError? { get }
 
+    /// Why no group can serve yet; nil once the cluster has begun, and in a client.
+    var foundingDelay: String? { get }
+
     /// How long a group may take to commit. Nil if the network doesn't measure that; the caller
     /// then uses its own measurements.
     var roundTime: Nanoseconds? { get }
@@ -115,6 +118,7 @@ extension CallNetwork {
     package func leader(of group: GroupContact) -> NodeID? { nil }
     package func line(of group: GroupContact) -> NodeID? { nil }
     package func replica(of group: GroupContact) -> ReplicaRole { .absent }
+    package var foundingDelay: String? { nil }
     package var roundTime: Nanoseconds? { nil }
     package var isClient: Bool { true }
     package func shouldRedirect(_ call: GroupCall) -> Bool { false }

@@ -129,7 +129,9 @@ extension Caller {
     /// effect.
     func giveUp(_ call: GroupCall, _ error: KraftError) {
         var error = call.progress.retryState?.doubt?.unknown(error) ?? error
-        if error.code == .unavailable, let delay = call.attempt.contact?.table?.foundingDelay {
+        if error.code == .unavailable,
+            let delay = network.foundingDelay ?? call.attempt.contact?.table?.foundingDelay
+        {
             error = KraftError(.unavailable, delay).with(reason: error.reason)
         }
         if error.group == nil { error.group = call.group }

@@ -82,6 +82,7 @@ extension KraftConfiguration {
         engine.firstGroups = firstGroups
         (engine.seeds, engine.onlyFinds) = (join + seeds, join.isEmpty && !seeds.isEmpty)
         engine.isFoundingAssumed = founding == nil
+        engine.foundingRule = awaitsInitialization ? .onInitialization : .whenAllHaveMet
         engine.founding =
             founding
             ?? (join.isEmpty && !peers.isEmpty ? Founding(members: nodes) : .unknown)
@@ -112,11 +113,10 @@ extension KraftConfiguration {
 }
 
 extension KraftConfiguration {
-    /// How long the node listens before it founds a cluster. Zero if the system chooses the port,
-    /// because no node can remember that address. Also zero for a node that joins, because it
-    /// founds nothing.
+    /// How long the node listens before it founds a cluster, or gives its seeds to let it in. Zero if
+    /// the system chooses a founder's port, because no node can remember that address.
     var listeningTime: Duration {
         let isKnown = NetworkAddress(advertised(bound: nil) ?? listen)?.port != 0
-        return isKnown && join.isEmpty ? .nanoseconds(Engine.listeningTime.rawValue) : .zero
+        return isKnown || !join.isEmpty ? .nanoseconds(Engine.listeningTime.rawValue) : .zero
     }
 }

@@ -6,7 +6,8 @@ import Logging
 private let queue: DispatchQueue = DispatchQueue(label: "kraft.descriptions")
 
 /// Stores a small value for each name, in a file of its own: the `KeyspaceDescription` of a keyspace in
-/// `keyspaces/<name>` of the data folder, and the note of a sole voter in `sole-voters/<node>/<name>`.
+/// `keyspaces/<name>` of the data folder, its `ArgumentHistory` in `arguments/<name>`, and the note of a
+/// sole voter in `sole-voters/<node>/<name>`.
 ///
 /// A file that can't be read or written is only logged. A keyspace without a description is checked
 /// against its groups instead: see `UnverifiedKeyspace`.
@@ -79,6 +80,10 @@ extension KraftMultiRaft {
     /// Nil unless the node is running.
     var descriptions: DescriptionFiles<KeyspaceDescription>? {
         get async { await files(in: "keyspaces") }
+    }
+
+    var argumentFiles: DescriptionFiles<ArgumentHistory>? {
+        get async { await files(in: "arguments") }
     }
 
     func notes(ofSoleVoter voter: NodeID) async -> DescriptionFiles<UInt64>? {

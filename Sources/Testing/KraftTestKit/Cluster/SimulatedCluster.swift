@@ -53,6 +53,7 @@ public final class SimulatedCluster: @unchecked Sendable {
         plan.faults.removeAll { !$0.fault.isOfKeyspaces }
         // Calls send a command again, and several nodes may finish the same transaction.
         plan.options.checks.commandsAreUnique = false
+        plan.options.foundingRule = .whenAllHaveMet
         (definitions, self.isPlaced) = (keyspaces, isPlaced ?? keyspaces.isEmpty)
         let groups =
             (self.isPlaced ? [.directory] : []) + keyspaces.flatMap(\.first.owners).map(\.group)

@@ -9,6 +9,7 @@ import KraftDirectory
 package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
     /// The keyspaces' descriptions on a node's disk, with the id of the log that each belongs to.
     typealias Descriptions = [GroupName: (store: UInt64, description: KeyspaceDescription)]
+    typealias Arguments = [String: ArgumentHistory]
 
     let loop: SimulatedHost
     package let control: NodeControl
@@ -39,7 +40,7 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
                 node: node, clusterID: configuration.clusterID, bootID: UInt64(loop.node.bootEpoch),
                 listen: "node-\(node)", advertise: "node-\(node)"))
         running = NodeAdapters(
-            [adapter], listeningTime: configuration.joins ? .zero : Duration(Engine.listeningTime)
+            [adapter], listeningTime: Duration(Engine.listeningTime)
         ) { _ in 0 }
         readiness = Readiness(groups, at: loop.now)
         (loop.migrator, loop.whenEnded) = (calls.migrator, control.stop)
@@ -205,6 +206,14 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
         await loop.turn(after: Nanoseconds(loop.randomNumber() % 5_000_000))
         guard isRunning else { return }
         loop.node.descriptions[keyspace] = description.map { (loop.inspect { $0.storeID }, $0) }
+    }
+
+    package func arguments(of keyspace: GroupName) -> ArgumentHistory? {
+        isRunning ? loop.node.arguments[notePath(id, keyspace)] : nil
+    }
+
+    package func setArguments(_ arguments: ArgumentHistory?, of keyspace: GroupName) {
+        if isRunning { loop.node.arguments[notePath(id, keyspace)] = arguments }
     }
 
     package func note(ofSoleVoter voter: NodeID, of name: GroupName) -> UInt64? {

@@ -141,6 +141,8 @@ final class SimulatedNode<Machine: StateMachine> {
     var descriptions: SimulatedProcess.Descriptions = [:]
     /// The notes of sole voters, by the id of this node's log, the voter and the name.
     var soleVoterNotes: [String: UInt64] = [:]
+    /// By the id of the log, and the keyspace's name.
+    var arguments: SimulatedProcess.Arguments = [:]
     /// An empty buffer that is swapped with the engine's effects, to reuse its memory.
     var spareEffects = Effects()
     /// Positions of requests that may not have ended.

@@ -77,6 +77,7 @@ extension Simulation {
             peers: isFounder ? Array(others.prefix(founderCount - 1)) : [])
         if options.founderCount != nil { configuration.address = "node-\(node.id)" }
         if isFounder { configuration.founding = options.founding }
+        configuration.foundingRule = options.foundingRule
         if let seeds = options.seeds ?? (isFounder ? nil : nodeIDs) {
             configuration.seeds = others.filter { seeds.contains($0.node) }.map(\.address)
             configuration.onlyFinds = isFounder

@@ -60,7 +60,9 @@ extension Engine {
 
     /// Recomputes `isOutvoted`, which says whether this node must stop serving.
     mutating func judgeBootstrapMismatch() {
-        guard isOutvoted || !bootstrapMismatch.nodes.isEmpty else { return }
+        guard isOutvoted || foreignCluster != nil || !bootstrapMismatch.nodes.isEmpty else {
+            return
+        }
         var members = [configuration.node]
         var agreeing = members
         var former: [NodeID] = []
@@ -74,8 +76,10 @@ extension Engine {
             // This node knows a boot count only for nodes that it has accepted before.
             if member.identity.bootCount > 0 { agreeing.append(member.node) }
         }
-        isOutvoted = bootstrapMismatch.isOutvoted(
-            members: members, agreeing: agreeing, former: former, dataPresence: dataPresence)
+        isOutvoted =
+            foreignCluster != nil
+            || bootstrapMismatch.isOutvoted(
+                members: members, agreeing: agreeing, former: former, dataPresence: dataPresence)
     }
 
     /// Whether this node has users' data. Nil if it can't speak for its cluster, whose data may be
@@ -124,29 +128,6 @@ extension Engine {
         return FoundingConflict(
             own: bootEpochs.record.founding, other: founding, node: node, isOutvoted: isOutvoted,
             presences: .init(own: dataPresence, other: other))
-    }
-
-    // MARK: Beginning
-
-    /// How long a node with an unused folder listens before it begins a cluster by itself.
-    package static let listeningTime = Nanoseconds.milliseconds(600)
-
-    /// Whether this node has or had groups, or is connected to a node that has some.
-    package var hasBegun: Bool {
-        groups.liveCount > 0 || hasRemovedGroups
-            || links.peers.indices.contains {
-                links.peers[$0].isReady && links.peers[$0].report.groups > 0
-            }
-    }
-
-    /// Whether this folder has replaced another in a cluster with more nodes than its founders. It must
-    /// not create the cluster's first groups: they may live on those nodes, and if all founders
-    /// were emptied, they would begin the groups a second time.
-    package var hasReturnedToGrownCluster: Bool {
-        links.roster.isSuccessor && !links.roster.isShutOut
-            && links.peers.indices.contains {
-                !links.roster[$0].hasLeft && !founding.members.contains(links.roster[$0].node)
-            }
     }
 
     // MARK: Groups

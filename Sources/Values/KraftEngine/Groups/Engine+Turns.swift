@@ -22,10 +22,11 @@ extension Engine {
     }
 
     /// Whether the group's Raft timers run. They don't without a state machine, and a node that is
-    /// shutting down or can't store its vote doesn't campaign.
+    /// shutting down, can't store its vote or waits for its cluster doesn't campaign.
     @inline(__always)
     func isTicking(_ slot: GroupSlot) -> Bool {
-        groups[slot].isTicking(mayCampaign: !isTransferringLeaderships && disk.takesVotes)
+        groups[slot].isTicking(
+            mayCampaign: !isTransferringLeaderships && !awaitsBeginning && disk.takesVotes)
     }
 
     /// Handles the groups that have something due. Idle groups cost nothing.

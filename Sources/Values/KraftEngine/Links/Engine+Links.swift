@@ -76,7 +76,7 @@ extension Engine {
         out.put(beat.number)
         out.put(beat.echo)
         out.put(UInt32(clamping: groupsLed))
-        out.put(UInt32(clamping: groups.liveCount))
+        out.put(UInt32(clamping: reportedGroupCount))
         out.put(bootEpochs.record.leaseMilliseconds)
         out.put((clock.wall?.time(at: now) ?? .zero).milliseconds)
         out.put((clock.isSettled ? clock.time(at: now) : .zero).milliseconds)
@@ -86,6 +86,7 @@ extension Engine {
     mutating func onBeat(_ index: Int, _ beat: NodeMessage.Beat, now: Instant) {
         links.peers[index].report.groupsLed = Int(beat.groupsLed)
         links.peers[index].report.groups = Int(beat.groups)
+        if beat.groups > 0 { begin(now: now) }
         links.peers[index].report.isBurdened = beat.isBurdened
         links.peers[index].report.memory = beat.memory
         if isMemoryShort || beat.memory.isShort { memoryChanged() }

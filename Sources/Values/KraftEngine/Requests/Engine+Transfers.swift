@@ -134,7 +134,7 @@ extension Engine {
     /// there is a leader. Lease promises are still kept. False if this replica can't lead.
     package mutating func forceElection(_ slot: GroupSlot, now: Instant) -> Bool {
         guard !isFenced, groups.isLive(slot), groups[slot].isRunning, !groups[slot].isDamaged,
-            !groups[slot].isRestoring, !groups[slot].isUnborn
+            !groups[slot].isRestoring, !groups[slot].isUnborn, !awaitsBeginning
         else { return false }
         let leader = groups[slot].raft.leader
         if groups[slot].raft.isLeaderSupported, let index = links.peers.readyPosition(of: leader),

@@ -57,6 +57,11 @@ extension Engine {
             recordOwnRefusal(
                 HandshakeRefusal(received: reason, about: configuration.node), on: connection)
             noteRefusal(of: connection, .none, "joining: " + reason)
+            guard isClusterOfOne,
+                HandshakeRefusal.isOfAnotherCluster(reason, about: configuration.node)
+            else { return }
+            links.joining.foreignRefusal = reason
+            judgeBootstrapMismatch()
         case .admitted(let entries, let folders):
             endJoining(now: now)
             // Leaves time to connect to the peers before the next seed is asked.
@@ -101,22 +106,26 @@ extension Engine {
 
     /// Why a node that asks to join can't be admitted; nil if it can.
     func rejection(toJoining hello: Hello) -> String? {
+        // A list of all nodes, or the name of a service, also leads a node to itself.
+        if hello.node == configuration.node, hello.boot == bootEpochs.boot {
+            return "this node has dialled itself"
+        }
         let onlyFinds = hello.expected == hello.node
         let rejection = hello.rejection(
             node: configuration.node, clusterID: configuration.clusterID,
             accepted: formats.accepted, expected: onlyFinds ? hello.node : NodeID.none,
             isPeer: { _ in true })
         if let rejection { return rejection }
+        // Two such nodes would let each other in, and stop asking the cluster.
+        if isWaitingToJoin, !configuration.seeds.isEmpty, !configuration.onlyFinds {
+            return "this node hasn't been let into a cluster itself"
+        }
         if onlyFinds, !links.roster.isMember(hello.node) {
             return
                 "node \(hello.node) is not a member, and its folder has founded a cluster; "
                 + "move the folder aside, and start the node with --join"
         }
         if links.roster.hasLeft { return "this node has left the cluster itself" }
-        // Two such nodes would let each other in, and stop asking the cluster.
-        if isWaitingToJoin, !configuration.seeds.isEmpty, !configuration.onlyFinds {
-            return "this node hasn't been let into a cluster itself"
-        }
         if !links.roster.isMember(hello.node), links.mayMissDepartures(now: turnTime) {
             return "this node hasn't heard from its cluster yet"
         }

@@ -26,6 +26,10 @@ struct Joining {
     private(set) var isDone: Bool
     /// The attempt in flight is that of an emptied founder, which has no seeds.
     private(set) var isReturning: Bool = false
+    /// Whether each seed is asked once without a pause, because the node serves only after that.
+    private(set) var isChecking: Bool = false
+    /// The last answer of a seed that belongs to another cluster.
+    var foreignRefusal: String?
     private var needsMajority = false
     private var next = 0
     private var nextTry: Instant
@@ -50,10 +54,14 @@ struct Joining {
 
     /// A peer is connected, so this node is in the cluster.
     mutating func connected(toMajority isMajority: Bool) {
-        if isMajority || !needsMajority { isDone = true }
+        if isMajority || !needsMajority { finish() }
     }
 
-    mutating func finish() { isDone = true }
+    mutating func checkSeeds() {
+        if !isDone { (isChecking, nextTry) = (true, .zero) }
+    }
+
+    mutating func finish() { (isDone, isChecking) = (true, false) }
 
     mutating func postpone(until time: Instant) { nextTry = time }
 
@@ -113,7 +121,8 @@ struct Joining {
     /// Ends the attempt. Returns its connection, if there is one.
     mutating func end(retryAt time: Instant) -> ConnectionID? {
         defer { connection = nil }
-        (nextTry, isReturning) = (time, false)
+        if next >= seeds.count { isChecking = false }
+        (nextTry, isReturning) = (isChecking ? .zero : time, false)
         return connection
     }
 }
