@@ -3,7 +3,7 @@
 
     scripts/test_targets.py PATTERN…
 
-It leaves out the targets with real nodes, and fails if a pattern matches no test of the others.
+It fails if a pattern matches no test.
 """
 
 import re
@@ -83,10 +83,10 @@ def main(patterns: list[str]) -> int:
     if any(pattern.startswith("-") for pattern in patterns):
         print(__doc__, file=sys.stderr)
         return 64
-    found = {pattern: set(matching_targets(pattern)) - WAITING_TARGETS for pattern in patterns}
+    found = {pattern: matching_targets(pattern) for pattern in patterns}
     missing = [pattern for pattern, targets in found.items() if not targets]
     for pattern in missing:
-        print(f"no test without real nodes matches {pattern!r}", file=sys.stderr)
+        print(f"no test matches {pattern!r}", file=sys.stderr)
     print(*sorted({target for targets in found.values() for target in targets}))
     return 1 if missing else 0
 

@@ -88,11 +88,14 @@ private final class DamagedFolders: @unchecked Sendable {
             _ = try await folders.open(["h", "p"])[0].propose(Self.deposit, timeout: .seconds(20))
             try await folders.found("accounts.4", on: [1, 2, 3])
             try await folders.use("accounts.4", from: "t", on: 1)
-            for (borders, balance) in [
-                (["h", "p"], 100), (["h", "p"], 200), (["h", "p", "t"], 300),
-            ] {
+            for balance in [100, 200] {
                 folders.restart()
-                let all = try await folders.open(borders)
+                if balance > 100 {
+                    await #expect(throws: KraftError.self) {
+                        try await folders.open(["h", "p", "t"])
+                    }
+                }
+                let all = try await folders.open(["h", "p"])
                 for accounts in all { #expect(try await folders.balance(in: accounts) == balance) }
                 #expect(try await all[1].readAll(.total).reduce(0, +) == balance)
                 #expect(try await all[2].propose(Self.deposit) == balance + 100)

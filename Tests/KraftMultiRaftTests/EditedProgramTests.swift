@@ -27,22 +27,25 @@ import Testing
         return nil
     }
 
-    @Test func `other borders and other numbers of groups are ignored`() async throws {
+    @Test func `other borders and other numbers of groups are refused`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             var kraft = try await cluster.start(1)
-            _ = try await open(kraft).propose(.init(account: "zoe", amount: 100))
+            _ = try await open(kraft).propose(.init(account: "m", amount: 3))
             _ = try await kraft.cache("pages", .hash(groups: 1)).increment("visits")
             _ = try await kraft.keyspace(onDemand: "later", .hash(groups: 1)) { Balances() }.get()
             let created = await groups(of: kraft)
             for (round, borders) in [["h", "p", "t"], ["h"], ["c", "k"]].enumerated() {
                 kraft = try await restart(1, of: cluster)
-                let accounts = try await open(kraft, borders)
-                #expect(try await accounts.read("zoe") == 100)
-                #expect(try await accounts.propose(.init(account: "m", amount: 1)) == round + 1)
-                let pages = try await kraft.cache("pages", .hash(groups: round + 2))
-                #expect(try await pages.increment("visits") == round + 2)
-                _ = try await kraft.keyspace(onDemand: "later", .hash(groups: 3)) { Balances() }
-                    .get()
+                let refusals = [
+                    await code { _ = try await open(kraft, borders) },
+                    await code { _ = try await kraft.cache("pages", .hash(groups: round + 2)) },
+                    await code {
+                        _ = try await kraft.keyspace(onDemand: "later", .hash(groups: 3)) {
+                            Balances()
+                        }
+                    },
+                ]
+                #expect(refusals == [.conflict, .conflict, .conflict])
                 #expect(await groups(of: kraft) == created)
             }
             kraft = try await restart(1, of: cluster)
@@ -77,7 +80,8 @@ import Testing
             #expect(try await accounts.propose(.init(account: "q", amount: 1)) == 1)
             // That has confirmed the borders.
             kraft = try await restart(1, of: cluster)
-            #expect(try await open(kraft, borders).read("q") == 1)
+            #expect(await code { _ = try await open(kraft, borders) } == .conflict)
+            #expect(try await open(kraft).read("q") == 1)
         }
     }
 
@@ -117,6 +121,10 @@ import Testing
             var all: [Keyspace<Balances>] = []
             for node in try await cluster.startAll() { all.append(try await open(node, copies: 1)) }
             _ = try await all[0].propose(.init(account: "ada", amount: 100))
+            // Release 0.8.0 keeps no arguments, so a node can't see an edit that comes with the upgrade.
+            for node in cluster.addresses.keys {
+                try FileManager.default.removeItem(atPath: "\(cluster.folder)/\(node)/arguments")
+            }
             if hasDescriptions {
                 // Each node knows by itself, while the one with the data is down.
                 await cluster.stopAll()
@@ -165,13 +173,20 @@ import Testing
             _ = try await nodes[1].createGroup("pair", voters: [1, 2]) { Tally() }.propose(1)
             _ = try await nodes[2].createGroup("pair") { Tally() }
             #expect(try await pair.propose(1) == 2)
-            // Groups of one name that share no voter are a program's own affair.
-            #expect(
-                try await nodes[2].createGroup("visits", voters: [3]) { Tally() }.propose(1) == 1)
+            let separate = await code {
+                _ = try await nodes[2].createGroup("visits", voters: [3]) { Tally() }
+            }
+            #expect(separate == .conflict)
+            var options = GroupOptions()
+            options.acceptsLoss = true
+            let meant = try await nodes[2].createGroup("visits", voters: [3], options: options) {
+                Tally()
+            }
+            #expect(try await meant.propose(1) == 1)
         }
     }
 
-    @Test func `a node that opens a keyspace late takes the borders of the others`() async throws {
+    @Test func `a node that opens a keyspace late needs the borders of the others`() async throws {
         try await TestCluster.with(nodes: 3) { cluster in
             let nodes = try await cluster.startAll()
             let accounts = try await open(nodes[0])
@@ -180,7 +195,8 @@ import Testing
             try await eventually("node 3 is connected") {
                 await nodes[2].peers().allSatisfy(\.isAlive)
             }
-            let late = try await open(nodes[2], ["e", "p", "t"])
+            #expect(await code { _ = try await open(nodes[2], ["e", "p", "t"]) } == .conflict)
+            let late = try await open(nodes[2])
             #expect(try await late.propose(.init(account: "f", amount: 1)) == 2)
             #expect(await groups(of: nodes[2]).count == 3)
         }
@@ -192,7 +208,9 @@ import Testing
         try await TestCluster.with(nodes: 3) { cluster in
             _ = try await open(try await cluster.start(3), ["e", "p"])
             await cluster.stop(3)
-            let accounts = try await open(try await cluster.start(1))
+            let first = try await cluster.start(1)
+            try await first.initializeCluster()
+            let accounts = try await open(first)
             _ = try await open(try await cluster.start(2))
             #expect(try await accounts.propose(.init(account: "f", amount: 1)) == 1)
             func start(with borders: [String]) async throws -> Keyspace<Balances> {

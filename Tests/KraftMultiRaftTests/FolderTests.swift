@@ -1,5 +1,5 @@
 import Foundation
-import KraftMultiRaft
+import Kraft
 import Testing
 
 @Suite("Programs whose folders are unused, or lack a part", .hangLimit)
@@ -25,6 +25,52 @@ struct FolderTests {
                 #expect(try await creation.value.propose(1) == Int64(place + 1))
             }
             #expect(try await !nodes[2].initializeCluster())
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a program opens its nodes one after another`(awaitsInitialization: Bool) async throws {
+        try await TestCluster.with(nodes: 3) { cluster in
+            var opened: [(KraftMultiRaft, Keyspace<Balances>)] = []
+            var groups: [Group<Counter>] = []
+            for id in [NodeID(1), 2, 3] {
+                if id == 3 {
+                    let error = await #expect(throws: KraftError.self) {
+                        try await opened[0].1.read("ada", timeout: .milliseconds(300))
+                    }
+                    #expect(error?.message.contains("hasn't met node 3") == true)
+                    for group in groups {
+                        let error = await #expect(throws: KraftError.self) {
+                            try await group.propose(1, timeout: .milliseconds(300))
+                        }
+                        #expect(error?.message.contains("hasn't met node 3") == true)
+                    }
+                }
+                let node = try await cluster.start(id) {
+                    $0.awaitsInitialization = awaitsInitialization
+                }
+                opened.append((node, try await node.keyspace("a", .hash(groups: 2)) { Balances() }))
+                if !awaitsInitialization {
+                    groups.append(try await node.createGroup("g") { Counter() })
+                }
+            }
+            #expect(try await opened[2].0.initializeCluster() == awaitsInitialization)
+            #expect(try await opened[0].1.propose(.init(account: "ada", amount: 5)) == 5)
+            if let group = groups.first { #expect(try await group.propose(1) == 1) }
+        }
+    }
+
+    @Test func `a node that joins serves no keyspace of its own before it is let in`() async throws
+    {
+        try await TestCluster.with(nodes: 2) { cluster in
+            let seed = try #require(cluster.addresses[1])
+            let second = try await cluster.start(2) { ($0.peers, $0.join) = ([:], [seed]) }
+            let joined = try await second.keyspace("a", .hash(groups: 1)) { Balances() }
+            let error = await #expect(throws: KraftError.self) {
+                try await joined.read("ada", timeout: .milliseconds(300))
+            }
+            #expect(error?.message.contains("let it in") == true)
+            #expect(await second.status().groups.isEmpty)
         }
     }
 

@@ -5,7 +5,7 @@ import Testing
 struct BrowserPolicyTests {
     private func passes(
         _ host: String, from origin: String?, _ policy: BrowserPolicy = BrowserPolicy(),
-        openPort: UInt16? = 8001
+        openPort: BrowserPolicy.OpenPort? = .init(names: ["proxy.example"])
     ) -> Bool {
         let fields = ["Host: \(host)"] + (origin.map { ["Origin: \($0)"] } ?? [])
         do {
@@ -37,7 +37,7 @@ struct BrowserPolicyTests {
             let fields = ["Sec-Fetch-Site: \(site)", "Sec-Fetch-Dest: \(destination)"] + more
             let policy = BrowserPolicy(origins: ["https://app.example"])
             do {
-                _ = try policy.check(TestRoutes.head("GET /v1/kv/a", fields), openPort: 8001)
+                _ = try policy.check(TestRoutes.head("GET /v1/kv/a", fields), openPort: .init())
             } catch {
                 return false
             }
@@ -52,7 +52,18 @@ struct BrowserPolicyTests {
     }
 
     @Test func `a page can't point its own name at an open port`() {
-        #expect(!passes("evil.example:8001", from: "http://evil.example:8001"))
+        for host in [
+            "evil.example:8001", "evil.example", "evil.example.:9", "127.0.0.1.evil.example",
+            "evil.",
+            "localhost.evil.example", "a.proxy.example", "1.2.3.4.e1", "evil.example:x",
+        ] {
+            #expect(!passes(host, from: nil) && !passes(host, from: "http://\(host)"), "\(host)")
+        }
+        for host in [
+            "kraft-1:8001", "Proxy.example.", "[::ffff:10.0.0.1]:9", "localhost.", "10.0.0.1",
+        ] {
+            #expect(passes(host, from: nil), "\(host)")
+        }
         #expect(passes("node.example:8001", from: "http://node.example:8001", openPort: nil))
         let policy = BrowserPolicy(hosts: ["node.example"])
         #expect(passes("NODE.example:8001", from: "http://node.example:8001", policy))

@@ -2,7 +2,6 @@ import Foundation
 import KraftMultiRaft
 import Testing
 
-/// These stand here because mutants can name only targets without real nodes.
 struct OldFolderTests {
     /// The first block of a segment that release 0.2.0 wrote for node 1.
     private static var header: Data {

@@ -80,7 +80,7 @@ def a_node_has_a_wrong_address(site):
     site.restart(1)
 
 
-@situation("not_founded", "NodeRunner.swift", "KraftError+Received.swift", "InitCommand.swift")
+@situation("not_founded", "Engine+Beginning.swift", "InitCommand.swift")
 def a_cluster_waits_for_init(site):
     site.flags += ["--founding", "on-init"]
     site.start(1)

@@ -110,6 +110,9 @@ struct NodeRecordTests {
         #expect(try NodeEntry(settings(), stored: founder).peers == founders)
         let told = try NodeEntry(settings([(.join, "c:3")]), stored: founder)
         #expect(told.join == [] && told.seeds == ["c:3"] && told.peers == founders)
+        for edit in [(SettingsField.groups, "9999"), (.router, "prefix")] {
+            #expect(throws: NodeFailure.self) { try NodeEntry(settings([edit]), stored: founder) }
+        }
         // Who joined makes no groups, whatever it is told.
         let joined = NodeRecord(origin: .joined, routing: routing, placement: .automatic)
         let listed = try NodeEntry(settings([(.peers, "1=a:1,2=b:2")]), stored: joined)

@@ -32,7 +32,8 @@ struct WrittenSettingsTests {
     }
 
     @Test(arguments: [
-        ("data-dir: null\nredis: ~\nadvertise:\ncluster-id: NULL\ndatacenter: ''\njoin: []", ""),
+        ("data-dir: null", "refused"),
+        ("redis: ~\nadvertise:\ncluster-id: NULL\ndatacenter: ''\njoin: []", ""),
         ("cluster-id: >\n  shop\n", "cluster-id: shop"), ("cluster_id: shop", "cluster-id: shop"),
         ("ClusterId: shop", "cluster-id: shop"), ("\u{FEFF}groups: 3\r\nid: 1\r\n", "groups: 3"),
         ("snapshot-bytes: 64MiB", "snapshot-bytes: 67108864"), ("lease: 1.5s", "lease-ms: 1500"),
@@ -78,13 +79,21 @@ struct WrittenSettingsTests {
         #expect(try read(SettingsLayer.decoded(data)).groupCount == 3)
     }
 
-    @Test func `a variable that hides the file's folder wins, with a warning`() throws {
+    @Test func `a variable may not hide the only folder that has data`() throws {
         let image = ["KRAFT_DATA_DIR": "/image"]
-        let found = try read("data-dir: /mine", image)
-        let warning = try #require(found.warnings.first)
-        #expect(found.dataDirectory == "/image")
-        #expect(warning.contains("'/image' (KRAFT_DATA_DIR)"))
-        #expect(warning.contains("'/mine' (data-dir in f)"))
+        let error = #expect(throws: SettingsError.self) {
+            try read("data-dir: /mine", image, folders: ["/mine": used(1, "kraft")])
+        }
+        #expect(error?.description.contains("hides '/mine' (data-dir in f)") == true)
+        #expect(problems("", ["KRAFT_DATA_DIR": ""]).first?.contains("is empty") == true)
+        #expect(
+            try read("", ["KRAFT_DATA_DIR": ""], folders: ["kraft-data": used(1, "kraft")])
+                .dataDirectory == "kraft-data")
+        for folders in [[:], ["/image": used(1, "kraft"), "/mine": used(1, "kraft")]] {
+            let found = try read("data-dir: /mine", image, folders: folders)
+            #expect(found.dataDirectory == "/image")
+            #expect(found.warnings.first?.contains("'/image' hides '/mine'") == true)
+        }
         for yaml in ["groups: 1", "data-dir: null", "data-dir: /image", "data-dir: /image/"] {
             #expect(try read(yaml, image).warnings == [])
         }
