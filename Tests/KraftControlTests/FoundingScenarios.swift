@@ -179,7 +179,8 @@ extension SimulatedCluster {
             try await tallies.propose("a")
         }
         let read = await #expect(throws: KraftError.self) { try await tallies.read("a") }
-        for error in [write, read] {
+        let local = await #expect(throws: KraftError.self) { try await tallies.read("a", .local) }
+        for error in [write, read, local] {
             #expect(error?.code == .unavailable)
             #expect(error?.message.contains(missing) == true, "\(String(describing: error))")
         }

@@ -44,6 +44,9 @@ struct FolderTests {
                             try await group.propose(1, timeout: .milliseconds(300))
                         }
                         #expect(error?.message.contains("hasn't met node 3") == true)
+                        await #expect(throws: KraftError.self) {
+                            try await group.read(.sum, .local)
+                        }
                     }
                 }
                 let node = try await cluster.start(id) {

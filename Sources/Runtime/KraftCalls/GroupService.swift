@@ -254,7 +254,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             if let group = call.attempt.contact, host.inspect({ $0.isReplaying(slot) }) {
                 return host.after(milliseconds: 5) { [self] in readAgain(call, group) }
             }
-            if host.inspect({ $0.isUnchecked(slot) }) {
+            if host.inspect({ $0.isUnchecked(slot) || $0.awaitsBeginning }) {
                 return fail(call, .refused(.unavailable, leader: .none))
             }
             guard serves(call, slot) else {

@@ -68,18 +68,21 @@ extension KeyspaceTable {
     /// Whether keys are spread by their plain hashes. A program can't depend on the details of that.
     fileprivate var isHashed: Bool { first.placement != .key && first.keyFunction == nil }
 
-    /// A short text that differs between tables with other first groups or borders.
+    /// A short text that differs between tables with other first routers.
     package var layout: String {
-        isHashed
-            ? "\(firstGroups.count)"
-            : RunningChecksum.of(division?.encoded(first: first) ?? []).hexDigits
+        RunningChecksum.of(division?.encoded(first: first) ?? []).hexDigits
+    }
+
+    /// Whether a program that passes this table's router means the keyspace that began with `stored`.
+    /// Releases have differed in the details of hashing.
+    package func means(_ stored: KeyspaceTable) -> Bool {
+        self === stored
+            || isHashed && stored.isHashed && firstGroups.count == stored.firstGroups.count
     }
 
     /// Whether groups with these keys are what this table's first router describes.
     package func beginsWith(_ parts: [KeyPart]) -> Bool {
-        let owned: [KeyPart] = parts.filter { !$0.isEmpty }
-        return owned.count == firstGroups.count
-            && (isHashed || Set(owned) == Set(first.parts.map(\.part)))
+        Set(parts.filter { !$0.isEmpty }) == Set(first.parts.map(\.part))
     }
 }
 

@@ -33,9 +33,11 @@ package struct SettingsLayer: Equatable {
     /// Errors in the source itself, such as an unknown key.
     package var problems: [String] = []
     package var warnings: [String] = []
+    /// Unknown variables that seem to mean a security setting.
+    var misspellings: [String: SettingsField] = [:]
 
     /// Reads the environment. Unknown names are no error, because container systems set `KRAFT_…`
-    /// variables of their own. But a name that seems to mean a security setting is one.
+    /// variables of their own.
     package init(environment: [String: String]) {
         let names = SettingsField.allCases.map(\.environmentName) + ["KRAFT_CONFIG"]
         for (name, text) in environment.sorted(by: { $0.key < $1.key })
@@ -48,9 +50,7 @@ package struct SettingsLayer: Equatable {
             } else if SettingsLayer.otherVariables.contains(name) {
                 continue
             } else if let meant = SettingsLayer.protection(meantBy: name.uppercased()) {
-                problems.append(
-                    "\(name) is no setting; did you mean \(meant.environmentName)? A node doesn't "
-                        + "start with a misspelled security setting")
+                misspellings[name] = meant
             } else if names.contains(where: name.uppercased().resembles) {
                 let meant: String? = word.correction(among: names.map { String($0.dropFirst(6)) })
                 let hint: String = meant.map { "; did you mean KRAFT_\($0)?" } ?? ""
@@ -67,7 +67,7 @@ package struct SettingsLayer: Equatable {
         }
         if let closest { return closest }
         let words: [Substring] = name.split { $0 == "_" || $0 == "-" }.dropFirst().map { $0 }
-        if words.contains(where: { $0.hasPrefix("TOKEN") || $0 == "PASSWORD" }) || words == ["AUTH"]
+        if words.contains(where: { $0.contains("TOKEN") || $0 == "PASSWORD" }) || words == ["AUTH"]
         {
             return .adminTokenFile
         }

@@ -39,6 +39,11 @@ package final class SettingsReader {
                 break
             }
         }
+        for (name, meant) in layers.flatMap(\.misspellings).sorted(by: { $0.key < $1.key }) {
+            let line: String = "\(name) is no setting; did you mean \(meant.environmentName)?"
+            // Beside the true setting, the variable may serve a script or a template.
+            if found[meant] == nil { problems.append((nil, line)) } else { warnings.append(line) }
+        }
     }
 
     package func text(_ field: SettingsField) -> String? { found[field]?.entry.text }

@@ -30,7 +30,7 @@ package struct Engine: ~Copyable {
     /// nothing.
     var isOutvoted = false
     /// Until the cluster begins, no group holds an election: see `Engine+Beginning`.
-    var awaitsBeginning: Bool = false
+    package internal(set) var awaitsBeginning: Bool = false
     /// After a recovery of volumes, two groups may own a key, and one of them will delete its copy.
     /// This says which groups take no commands meanwhile.
     package var awaitsReassignment: (@Sendable (GroupName) -> Bool)?

@@ -119,12 +119,18 @@ import Testing
         for name in [
             "ADMIN_TOKEN", "ADMIN_TOKENS_FILE", "TOKEN_FILE", "ADMN_TOKEN_FILE", "AUTH_TOKEN",
             "TLS",
-            "TLS_CERT_FILE", "TLS_CERTIFICATE", "SSL_KEY", "TSL_CA", "ALLOW_HOST", "PASSWORD",
+            "TLS_CERT_FILE", "TLS_CERTIFICATE", "SSL_KEY", "TSL_CA", "ALLOW_HOST", "ADMINTOKEN",
+            "PASSWORD",
         ] { #expect(isRefused("KRAFT_" + name, "x"), "\(name)") }
         for name in [
             "TOKEN", "LOCK_TOKEN", "URL", "PORT", "TLS_SERVICE_HOST", "TOKENS_PORT_80_TCP", "PEER",
             "COMMIT",
         ] { #expect(!isRefused("KRAFT_" + name, "x"), "\(name)") }
+    }
+
+    @Test func `such a variable may stand beside the true setting`() throws {
+        let environment = ["KRAFT_ADMIN_TOKEN": "x", "KRAFT_ADMIN_TOKEN_FILE": "f"]
+        #expect(try RunCommand.parse([]).settings(environment: environment).warnings.count == 1)
     }
 
     @Test func `no answer may be cached, and a port without tokens knows its names`() async throws {

@@ -25,9 +25,11 @@ package struct ArgumentHistory: Codable, Equatable, Sendable {
     /// A program may go back to these at any time.
     private var first: Arguments
     private var latest: Arguments
+    /// See `KeyspaceRecord.firstEpoch`. Nil until a directory has listed the keyspace.
+    var firstEpoch: UInt64?
 
     init(_ arguments: Arguments, after earlier: ArgumentHistory?) {
-        (first, latest) = (earlier?.first ?? arguments, arguments)
+        (first, latest, firstEpoch) = (earlier?.first ?? arguments, arguments, earlier?.firstEpoch)
     }
 
     /// Whether some part of the arguments is as the node has known it.

@@ -1,12 +1,12 @@
 import KraftDirectory
 
 /// Refuses a program whose edited arguments would be ignored, because they count only when the
-/// keyspace is created. An edit is accepted if the keyspace has been changed to fit it.
+/// keyspace is created. Edited settings and members are accepted once the keyspace has them.
 extension KeyspaceOpening {
     /// Call it after `checkWithDirectory`.
     ///
-    /// - Returns: What to store once the keyspace has opened. Nil if nothing is new, or if the nodes
-    ///   that could confirm an edit don't answer.
+    /// - Returns: What to `remember` once the keyspace has opened. Nil if the nodes that could confirm
+    ///   an edit don't answer.
     /// - Throws: `conflict` for an edit that doesn't fit the keyspace.
     func checkArguments(against origin: KeyspaceOrigin) async throws(KraftError) -> ArgumentHistory?
     {
@@ -14,22 +14,24 @@ extension KeyspaceOpening {
         guard given.division != nil, !Keyspaces.isOwn(given.name),
             kraft.families.family(of: given.name) == nil
         else { return nil }
-        guard origin.table.layout == given.layout else {
-            throw KeyspaceTable.otherBorders(given.name, nil, first: origin.table)
-        }
         let arguments = ArgumentHistory.Arguments(
             layout: given.layout, settings: request.settings, voters: request.voters)
         let history: ArgumentHistory? = await kraft.arguments(of: wanted.name)
+        guard given.means(origin.table),
+            origin.table === given || history?.knows(arguments, \.layout) != false
+        else { throw KeyspaceTable.otherBorders(given.name, nil, first: origin.table) }
         let next = ArgumentHistory(arguments, after: history)
-        guard next != history else { return nil }
+        guard next != history else { return next }
         guard await kraft.cluster.hasDirectory() else {
             return try await fitsMembers(of: origin, arguments, history) ? next : nil
         }
-        guard let history else { return next }
-        guard hasBegun, try await kraft.refreshTable(until: deadline) else { return nil }
-        guard let listed = kraft.agent.table.keyspace(wanted.name) else {
-            return ArgumentHistory(arguments, after: nil)
-        }
+        let fresh = ArgumentHistory(arguments, after: nil)
+        guard let history, hasBegun else { return fresh }
+        guard try await kraft.refreshTable(until: deadline) else { return nil }
+        // The node may have missed the deletion of the keyspace that it has opened before.
+        guard let listed = kraft.agent.table.keyspace(wanted.name),
+            [nil, listed.firstEpoch.rawValue].contains(history.firstEpoch)
+        else { return fresh }
         let parts: [KeyPart] = kraft.agent.table.claims(of: wanted.name).map(\.part)
         guard history.knows(arguments, \.layout) || given.beginsWith(parts) else {
             throw KeyspaceTable.otherBorders(given.name, nil)
@@ -44,6 +46,15 @@ extension KeyspaceOpening {
                     + "the program may name the new values")
         }
         return next
+    }
+
+    func remember(_ arguments: ArgumentHistory) async {
+        var history: ArgumentHistory = arguments
+        if let listed = kraft.agent.table.keyspace(wanted.name) {
+            history.firstEpoch = listed.firstEpoch.rawValue
+        }
+        guard await kraft.arguments(of: wanted.name) != history else { return }
+        await kraft.setArguments(history, of: wanted.name)
     }
 
     /// The settings in which the program differs from the keyspace, beyond naming the policy's value.

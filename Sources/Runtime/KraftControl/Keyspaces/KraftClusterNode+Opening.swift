@@ -43,9 +43,7 @@ extension KraftClusterNode {
         let keyspace: KeyspaceOpening.Registration = try await opening.register(make, hosted)
         let plan = OpeningPlan(try await opening.gatherFacts(about: keyspace))
         let opened: LoopKeyspace? = try await opening.execute(plan, for: keyspace)
-        if let arguments, opened != nil {
-            await host.setArguments(arguments, of: opening.wanted.name)
-        }
+        if let arguments, opened != nil { await opening.remember(arguments) }
         return opened
     }
 

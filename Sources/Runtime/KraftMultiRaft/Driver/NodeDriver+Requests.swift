@@ -20,6 +20,9 @@ extension NodeDriver {
                 return call.fail(
                     KraftError(.unavailable, "a witness holds no data", group: call.group))
             }
+            if engine.awaitsBeginning, let delay = engine.foundingDelay {
+                return call.fail(KraftError(.unavailable, delay, group: call.group))
+            }
             guard !engine.isSuperseded(slot) else {
                 return call.completed(
                     0, .refused(.divided, leader: .none), reply: .init(start: nil, count: 0))

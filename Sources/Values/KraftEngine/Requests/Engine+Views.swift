@@ -6,7 +6,8 @@ import RaftCore
 extension Engine {
     /// Whether the replica is sound, and serves the keys of this epoch.
     package func showsState(of slot: GroupSlot, at epoch: Epoch) -> Bool {
-        !isFenced && !isOutvoted && groups.isLive(slot) && groups[slot].showsState(at: epoch)
+        !isFenced && !isOutvoted && !awaitsBeginning && groups.isLive(slot)
+            && groups[slot].showsState(at: epoch)
     }
 
     /// The state has every write that was acknowledged before this time. Nil if none is known.

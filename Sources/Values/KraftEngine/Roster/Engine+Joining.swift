@@ -110,16 +110,17 @@ extension Engine {
         if hello.node == configuration.node, hello.boot == bootEpochs.boot {
             return "this node has dialled itself"
         }
+        // Two such nodes would let each other in, and stop asking the cluster. This comes first,
+        // because the sender may take the other refusals for those of another cluster.
+        if isWaitingToJoin, !configuration.seeds.isEmpty, !configuration.onlyFinds {
+            return "this node hasn't been let into a cluster itself"
+        }
         let onlyFinds = hello.expected == hello.node
         let rejection = hello.rejection(
             node: configuration.node, clusterID: configuration.clusterID,
             accepted: formats.accepted, expected: onlyFinds ? hello.node : NodeID.none,
             isPeer: { _ in true })
         if let rejection { return rejection }
-        // Two such nodes would let each other in, and stop asking the cluster.
-        if isWaitingToJoin, !configuration.seeds.isEmpty, !configuration.onlyFinds {
-            return "this node hasn't been let into a cluster itself"
-        }
         if onlyFinds, !links.roster.isMember(hello.node) {
             return
                 "node \(hello.node) is not a member, and its folder has founded a cluster; "
