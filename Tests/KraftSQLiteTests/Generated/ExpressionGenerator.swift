@@ -32,14 +32,21 @@ final class ExpressionGenerator {
     }
 
     /// - Parameter hasJSONConditions: Whether the condition of a partial index may build JSON.
-    func schema(hasJSONConditions: Bool) -> String {
+    /// - Parameter dropsStoredMarks: Whether `STORED` columns give their values without the mark of JSON.
+    func schema(hasJSONConditions: Bool, dropsStoredMarks: Bool) -> String {
         func type() -> String { pick("", "", "TEXT", "REAL", "NUMERIC") }
+        func generated(from operands: [String], storedOneIn count: Int) -> String {
+            let (declared, formula) = (type(), expression(of: operands, depth: 1))
+            guard below(count) == count - 1 else { return "\(declared) AS (\(formula))" }
+            let plain = "iif(typeof(\(formula)) = 'text', \(formula) || '', \(formula))"
+            return "\(declared) AS (\(dropsStoredMarks ? plain : formula)) STORED"
+        }
         let all: [String] = ["a", "b", "g", "h"]
         var statements: [String] = ["t", "u"].map { name in
             """
             CREATE TABLE \(name) (k TEXT NOT NULL, n INT NOT NULL, a \(type()), b \(type()),
-            g \(type()) AS (\(expression(of: ["a", "b"], depth: 1))) \(pick("", "STORED")),
-            h \(type()) AS (\(expression(of: ["a", "g"], depth: 1))) \(pick("", "", "STORED")),
+            g \(generated(from: ["a", "b"], storedOneIn: 2)),
+            h \(generated(from: ["a", "g"], storedOneIn: 3)),
             \(pick("", "", "UNIQUE (k, g),", "CHECK (h IS NOT 2),")) PRIMARY KEY (k, n))
             \(pick("", "WITHOUT ROWID"))
             """

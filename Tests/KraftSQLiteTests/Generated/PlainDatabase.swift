@@ -19,6 +19,19 @@ final class PlainDatabase {
         return Int(sqlite3_changes(handle))
     }
 
+    /// Like `execute`, with an empty `BEFORE INSERT` trigger on each of these tables. SQLite then checks
+    /// the types of a `STRICT` table before `OR IGNORE` skips a row.
+    func execute(_ sql: String, checkingTypesFirstIn tables: [String]) throws -> Int {
+        for (number, table) in tables.enumerated() {
+            _ = try execute(
+                "CREATE TEMP TRIGGER early\(number) BEFORE INSERT ON \(table.quoted) BEGIN SELECT 1; END"
+            )
+        }
+        let result = Result { try execute(sql) }
+        for number in tables.indices { _ = try execute("DROP TRIGGER temp.early\(number)") }
+        return try result.get()
+    }
+
     /// Changes the schema, without the actions of foreign keys.
     func migrate(_ sql: String) throws {
         _ = try execute("PRAGMA foreign_keys = OFF; \(sql); PRAGMA foreign_keys = ON")

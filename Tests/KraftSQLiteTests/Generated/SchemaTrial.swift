@@ -1,3 +1,4 @@
+import CKraftSQLite
 import KraftMachines
 import KraftRouting
 
@@ -92,16 +93,26 @@ final class SchemaTrial {
             let owners = groups.filter { $0.part.contains(key.keyBytes) }.flatMap(\.replicas)
             for sql in generator.commands(about: key, in: tables) {
                 history.append(sql)
-                let expected = Result { try plain.execute(sql) }
-                for machine in owners {
-                    let found = Result { try machine.execute([key, sql]) }
-                    if let failure = machine.failure { throw failure }
+                let replies = owners.map { machine in Result { try machine.execute([key, sql]) } }
+                if let failure = owners.compactMap(\.failure).first { throw failure }
+                // Kraft's own triggers let SQLite refuse a wrong type even in a row that it would skip.
+                let strict = tables.filter { $0.isStrict && Self.isWrongType(replies[0]) }
+                let expected = Result {
+                    try plain.execute(sql, checkingTypesFirstIn: strict.map(\.name))
+                }
+                for found in replies {
                     guard (try? found.get()) == (try? expected.get()) else {
                         throw Mismatch(description: "reply: \(found), expected \(expected)")
                     }
                 }
             }
         }
+    }
+
+    /// Whether the reply is `SQLITE_CONSTRAINT_DATATYPE`, which Swift doesn't import.
+    private static func isWrongType(_ reply: Result<Int, any Error>) -> Bool {
+        guard case .failure(let error as DatabaseError) = reply else { return false }
+        return error.code == SQLITE_CONSTRAINT | 12 << 8
     }
 
     /// Moves keys to another group, or to a group of their own.

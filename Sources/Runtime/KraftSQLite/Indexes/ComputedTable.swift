@@ -23,6 +23,8 @@ struct ComputedTable {
     private(set) var jsonInputs: [String] = []
     /// Like `jsonInputs`, but with the ordinary columns that a `STORED` one passes on, in its place.
     private(set) var writtenJSONInputs: [String] = []
+    /// The stored columns from which an index computes something.
+    private var operands: [String] = []
 
     /// A condition for the rows with JSON in one of `jsonInputs`. Some versions write an infinite number
     /// as `Inf`, which they don't take for valid.
@@ -31,6 +33,12 @@ struct ComputedTable {
             "json_valid(replace(\(SQLTokens.quoted($0)), 'Inf', '0')) IS 1"
         }
         return (tests + ["0"]).joined(separator: " OR ")
+    }
+
+    /// A condition for the rows with an integer in a column from which an index computes something.
+    var integerRows: String {
+        (operands.map { "typeof(\(SQLTokens.quoted($0))) = 'integer'" } + ["0"])
+            .joined(separator: " OR ")
     }
 
     static func all(in db: Database) throws -> [ComputedTable] {
@@ -54,6 +62,7 @@ struct ComputedTable {
         var inputs = JSONInputs(columns: columns.map(\.0))
         var written: JSONInputs = inputs
         var (expressions, differences): ([String], [String]) = ([], [])
+        var virtual: [String: String] = [:]
         for ((column, kind), definition) in zip(columns, SQLText(sql).list(from: 0)) {
             guard let start = definition.positions(of: "AS").first,
                 let formula = definition.list(from: start).first?.spelling
@@ -61,15 +70,39 @@ struct ComputedTable {
             written.define(column, as: formula)
             if kind == 2 {
                 inputs.define(column, as: formula)
+                virtual[SQLNode.folded(column)] = formula
             } else {
                 expressions.append(formula)
                 differences.append("\(SQLTokens.quoted(column)) COLLATE BINARY IS NOT (\(formula))")
             }
         }
         if !differences.isEmpty { staleRows = differences.joined(separator: " OR ") }
-        expressions += try readIndexes(in: db)
-        jsonInputs = inputs.columns(in: expressions)
-        writtenJSONInputs = written.columns(in: expressions)
+        let indexed: [String] = try readIndexes(in: db)
+        jsonInputs = inputs.columns(in: expressions + indexed)
+        writtenJSONInputs = written.columns(in: expressions + indexed)
+        let words: Set<String> = Self.operands(of: indexed, through: virtual)
+        operands = columns.filter { $1 != 2 && words.contains(SQLNode.folded($0)) }.map(\.0)
+    }
+
+    /// The words from which these terms compute something, in upper case.
+    private static func operands(of terms: [String], through virtual: [String: String]) -> Set<
+        String
+    > {
+        func words(in sql: String) -> [String] {
+            let text = SQLText(sql)
+            return text.indices.map { SQLNode.folded(text.name(at: $0)) }
+        }
+        // An index takes a stored column by itself as it is.
+        var pending: [String] = terms.map(words).flatMap {
+            $0.count > 1 ? $0 : $0.filter(virtual.keys.contains)
+        }
+        var found: Set<String> = []
+        while let word = pending.popLast() {
+            if found.insert(word).inserted, let formula = virtual[word] {
+                pending += words(in: formula)
+            }
+        }
+        return found
     }
 
     /// Sets `indexes`, and returns their terms and conditions.

@@ -36,27 +36,6 @@ extension Store {
         return try db.row("SELECT 1 FROM \(name) WHERE \(table.jsonRows)", as: Int.self) != nil
     }
 
-    /// Whether each of these rows may have been written with a mark. See `staleEntries`.
-    func holdsJSONInputs(_ table: ComputedTable, atAll positions: Set<Int>) throws -> Bool {
-        // A table without row ids ignores `NOT INDEXED`.
-        var order: String = "NOT INDEXED"
-        if modelTables.contains(where: { $0.plainName == table.name && !$0.hasRowIDs }),
-            let index = try db.row(
-                "SELECT name FROM pragma_index_list(?) WHERE origin = 'pk'", table.name,
-                as: String.self)
-        {
-            order = "INDEXED BY \(SQLTokens.quoted(index))"
-        }
-        var (position, count): (Int, Int) = (0, 0)
-        try db.forEachRow(
-            "SELECT \(table.jsonRows) FROM \(SQLTokens.quoted(table.name)) \(order)", as: Bool.self
-        ) { isJSON in
-            position += 1
-            if isJSON, positions.contains(position) { count += 1 }
-        }
-        return count == positions.count
-    }
-
     /// Repairs the values that a step may have left stale.
     func repairJSONInputs() throws {
         for table in try computedTables() where !table.jsonInputs.isEmpty { try repair(table) }

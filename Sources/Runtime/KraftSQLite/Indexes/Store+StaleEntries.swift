@@ -47,8 +47,8 @@ extension Store {
         return value
     }
 
-    /// Checks all tables. An index that differs from its table counts as damage, unless marked JSON
-    /// explains the difference or a copy of the rows shows one too.
+    /// Checks all tables. An index that differs from its table counts as damage, unless the written
+    /// values explain the difference or a copy of the rows shows one too.
     private func repairOwnEntries() throws {
         let computed: [ComputedTable] = try ComputedTable.all(in: db)
         let indexes: [ComputedTable.Index] = computed.flatMap(\.indexes)
@@ -58,11 +58,11 @@ extension Store {
         { stale[name] = try staleEntries(of: name, besides: indexes) }
         for table in computed {
             guard let positions = stale[table.name], !positions.isEmpty else { continue }
-            if try !holdsJSONInputs(table, atAll: positions) {
+            if try !writtenValuesExplain(positions, in: table) {
                 let copy: Store = try makeTemporary(at: step)
                 try copy.copyRows(from: self)
                 let copied: Set<Int> = try copy.staleEntries(of: table.name, besides: indexes)
-                if try copy.holdsJSONInputs(table, atAll: copied) {
+                if try copy.rows(at: copied, in: table, allMeet: table.jsonRows) {
                     throw DatabaseError(
                         "\(table.name) is damaged: it differs from its index", code: Store.staleCode
                     )
@@ -70,5 +70,49 @@ extension Store {
             }
             try reindex(table)
         }
+    }
+
+    /// Whether each of these rows may have been written with other values than it has stored.
+    ///
+    /// Marked JSON is one such value. The other is a whole number from a generated `REAL` column, which
+    /// SQLite 3.40 indexes as `2.0` and stores as `2`. A statement can copy it into any table.
+    private func writtenValuesExplain(_ positions: Set<Int>, in table: ComputedTable) throws -> Bool
+    {
+        let generatesFractions: Bool =
+            try db.row(
+                """
+                SELECT 1 FROM sqlite_schema AS list,
+                    pragma_table_xinfo(iif(list.type = 'table', list.name, '')) AS c
+                WHERE hidden > 1 AND (c.type LIKE '%REAL%' OR c.type LIKE '%FLOA%' OR c.type LIKE '%DOUB%')
+                """, as: Int.self) != nil
+        guard generatesFractions || !table.jsonInputs.isEmpty else { return false }
+        // If such a value changes the condition of a partial index, the number of entries is wrong too.
+        let isPartial: Bool = table.indexes.contains { $0.condition != nil }
+        return try rows(
+            at: isPartial ? positions.subtracting([0]) : positions, in: table,
+            allMeet: table.jsonRows + (generatesFractions ? " OR \(table.integerRows)" : ""))
+    }
+
+    /// - Parameter positions: See `staleEntries`.
+    private func rows(at positions: Set<Int>, in table: ComputedTable, allMeet condition: String)
+        throws -> Bool
+    {
+        // A table without row ids ignores `NOT INDEXED`.
+        var order: String = "NOT INDEXED"
+        if modelTables.contains(where: { $0.plainName == table.name && !$0.hasRowIDs }),
+            let index = try db.row(
+                "SELECT name FROM pragma_index_list(?) WHERE origin = 'pk'", table.name,
+                as: String.self)
+        {
+            order = "INDEXED BY \(SQLTokens.quoted(index))"
+        }
+        var (position, count): (Int, Int) = (0, 0)
+        try db.forEachRow(
+            "SELECT \(condition) FROM \(SQLTokens.quoted(table.name)) \(order)", as: Bool.self
+        ) { isMet in
+            position += 1
+            if isMet, positions.contains(position) { count += 1 }
+        }
+        return count == positions.count
     }
 }
