@@ -124,6 +124,7 @@ private struct Copies<Kind: Layout>: RecordStateMachine {
                         try await client.transaction {
                             _ = try await $0.read(walk, in: keys)
                             _ = try $0.add(Copy(from: "in/a", to: "in/a"), to: keys)
+                            return true
                         }
                     }
                 ),
