@@ -27,6 +27,8 @@ package final class KeyAudit: @unchecked Sendable {
     @exclusivity(unchecked) var rejection: KeyRule.Verdict?
     /// What the commands of a transaction have used besides their keys. Nil outside of one.
     @exclusivity(unchecked) var shareReads: [(reader: [UInt8], keys: KeySet)]?
+    /// The keys that were written, also with the value that they had. Nil outside of a rehearsal.
+    @exclusivity(unchecked) var rehearsedWrites: [[UInt8]]?
     /// The keys with shared locks that the last run has written.
     @exclusivity(unchecked) var blockedWrites: Footprint?
     /// The records that were due before the run, and haven't expired yet. Set for one command.
@@ -67,8 +69,9 @@ package final class KeyAudit: @unchecked Sendable {
         noteWrite(to: key)
     }
 
-    /// Notes a write, even of the same value, for `SharedLocks`.
+    /// Notes a write, even of the same value, for `SharedLocks` and rehearsals.
     func noteWrite(to key: UnsafeRawBufferPointer) {
+        rehearsedWrites?.append(Array(key))
         guard admission?.sharedLocks.isEmpty == false,
             admission?.mustWait(.write(key: Array(key)), behind: nil) == true
         else { return }

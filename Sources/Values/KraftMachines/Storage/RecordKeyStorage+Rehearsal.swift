@@ -18,8 +18,11 @@ extension RecordKeyStorage {
         log.audit(KeyOwnership(allKeysUnder: state.partitionKey))
         log.target = target(at: state.program.step)
         log.audit?.shareReads = []
+        // A write that changes nothing is in no footprint. Letting it pass would reveal the key's value.
+        log.audit?.rehearsedWrites = []
         // The keys count whatever the outcome, because an error can tell of other records too.
         _ = try? copy.run(decoded, at: context.at(state.stage), judgedBy: log)
-        return KeySet((log.audit?.shareReads ?? []).flatMap(\.keys.intervals))
+        let written: [KeyInterval] = (log.audit?.rehearsedWrites ?? []).map(KeyInterval.init(key:))
+        return KeySet((log.audit?.shareReads ?? []).flatMap(\.keys.intervals) + written)
     }
 }
