@@ -31,10 +31,11 @@ import Testing
         }
     }
 
-    @Test func `a new cluster's first use waits for a majority, and not for the last founder`()
+    @Test func `in a cluster that was initialized, a first use waits only for a majority`()
         throws
     {
         try SimulatedCluster.runPlainly(nodes: 5, isPlaced: false, cutOff: [1, 2]) { cluster in
+            for id in cluster.nodes { try await cluster.node(id).initializeCluster() }
             var late: [OnDemandKeyspace<Tallies>] = []
             for id in cluster.nodes {
                 late.append(

@@ -16,7 +16,7 @@ import Testing
             await cluster.sleep(for: .seconds(5))
             try await cluster.expectWaiting(first, for: "node 3")
             let lock = await #expect(throws: KraftError.self) {
-                try await cluster.node(2).withLock("l") { _ in }
+                try await cluster.node(2).withLock("l", wait: .seconds(3)) { _ in }
             }
             #expect(lock?.message.contains("node 3") == true, "\(String(describing: lock))")
 

@@ -224,7 +224,7 @@ extension SimulatedCluster {
                 }
             }
             let health: ClusterHealth = await calls.health(showsKeys: false)
-            #expect(health.verdict == .healthy && health.warnings.count == 1)
+            #expect(health.verdict == .healthy && health.warnings.count == 1, "\(health.reasons)")
             #expect(!health.warnings.joined().contains(key))
             #expect(try await calls.explain().findings.contains { $0.code == code })
         }

@@ -167,12 +167,18 @@ import Testing
                 }
             }
             for id: NodeID in [1, 2] where exists {
+                try await cluster.node(id).initializeCluster()
                 _ = try await open(on: id, voter: 1).propose("a")
             }
             let lone = try await open(on: 3, voter: 3)
             #expect(await errorCode { try await lone.propose("a") } == .unavailable)
             cluster.heal()
-            #expect(try await lone.propose("a", timeout: .seconds(20)) == (exists ? 3 : 1))
+            guard exists else {
+                return #expect(try await lone.propose("a", timeout: .seconds(20)) == 1)
+            }
+            await cluster.sleep(for: .seconds(10))
+            #expect(await errorCode { try await lone.propose("a") } == .conflict)
+            #expect(try await open(on: 3, voter: 1).propose("a", timeout: .seconds(20)) == 3)
         }
     }
 }

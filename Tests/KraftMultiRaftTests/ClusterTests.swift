@@ -126,6 +126,7 @@ struct ClusterTests {
     {
         try await TestCluster.with(nodes: 3) { cluster in
             let node = try await cluster.start(1)
+            try await node.initializeCluster()
             let group = try await node.createGroup("g") { Counter() }
             let write = await #expect(throws: KraftError.self) {
                 try await group.propose(1, timeout: .milliseconds(300))

@@ -24,6 +24,7 @@ struct DrivenGroupTests {
     {
         try await TestCluster.with(nodes: 1) { cluster in
             let node = try await cluster.start(1)
+            try await node.initializeCluster()
             let runtime = try #require(node.running?.shared)
             let again = try #require(GroupName("again"))
             let gone = try #require(GroupName("gone"))

@@ -52,6 +52,7 @@ struct RolloutTests {
         try await TestCluster.with(nodes: 5) { cluster in
             var nodes: [KraftMultiRaft] = []
             for id in [NodeID(3), 4, 5] { nodes.append(try await cluster.start(id)) }
+            try await nodes[0].initializeCluster()
             for node in nodes { _ = try await node.createGroup("g") { Account() } }
             let folder = cluster.folder
             let three = cluster.addresses.filter { $0.key <= 3 }
@@ -79,16 +80,19 @@ struct RolloutTests {
         try await TestCluster.with(nodes: 5) { cluster in
             // A node that meets a leader before it creates the group gets that leader's group.
             var first: [Group<Account>] = []
-            for node in [NodeID(1), 2] {
-                first.append(
-                    try await cluster.start(node).createGroup("g", voters: [1, 2, 3]) { Account() })
+            for id in [NodeID(1), 2] {
+                let node = try await cluster.start(id)
+                try await node.initializeCluster()
+                first.append(try await node.createGroup("g", voters: [1, 2, 3]) { Account() })
             }
             // So does one whose replica is empty and not open yet.
             _ = try await first[0].propose(.add(1))
             await cluster.stopAll()
             var groups: [Group<Account>] = []
-            for node in [NodeID(3), 4, 5] {
-                groups.append(try await cluster.start(node).createGroup("g") { Account() })
+            for id in [NodeID(3), 4, 5] {
+                let node = try await cluster.start(id)
+                try await node.initializeCluster()
+                groups.append(try await node.createGroup("g") { Account() })
             }
             let folder = cluster.folder
             let peers = cluster.addresses
@@ -112,6 +116,7 @@ struct RolloutTests {
     func upgrade() async throws {
         try await TestCluster.with(nodes: 3) { cluster in
             var nodes = [try await cluster.start(1), try await cluster.start(2)]
+            try await nodes[0].initializeCluster()
             for node in nodes { _ = try await node.createGroup("g") { Account() } }
             let old = try nodes[0].group("g", of: Account.self)
             #expect(try await old.propose(.add(3)) == 3)
@@ -146,6 +151,7 @@ struct RolloutTests {
                 let node = try await cluster.start(id) {
                     $0.timing.comparisonPause = .milliseconds(10)
                 }
+                try await node.initializeCluster()
                 _ = try await node.createGroup("g") { Account() }
                 nodes.append(node)
                 Task {

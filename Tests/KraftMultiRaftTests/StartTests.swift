@@ -73,6 +73,7 @@ struct StartTests {
     @Test func `an error says what keeps a group from serving`() async throws {
         try await TestCluster.with(nodes: 3) { cluster in
             let first = try await cluster.start(1)
+            try await first.initializeCluster()
             let group = try await first.createGroup("g") { Counter() }
             func message() async -> String? {
                 await #expect(throws: KraftError.self) {

@@ -66,6 +66,7 @@ struct TroubleTests {
         try await TestCluster.with(nodes: 3) { cluster in
             let first = try await cluster.start(2)
             let second = try await cluster.start(3)
+            try await first.initializeCluster()
             let groups = [
                 try await first.createGroup("g") { Counter() },
                 try await second.createGroup("g") { Counter() },

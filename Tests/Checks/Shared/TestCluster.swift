@@ -50,6 +50,9 @@ extension TestCluster {
         defer { cluster.remains.end() }
         let ids = started ?? Array(1...cluster.founders)
         try await cluster.start(all: ids)
+        if let first = ids.first, ids.count < cluster.founders {
+            _ = try await cluster.send(.post, "/v1/cluster/init?timeout_ms=1000", to: first)
+        }
         if ids.count * 2 > cluster.founders { try await cluster.waitUntilReady() }
         do { try await body(cluster) } catch let error as HarnessError {
             throw HarnessError(description: "\(error)\n\(await cluster.describeNodes())")

@@ -44,8 +44,10 @@ extension ProcessTests {
             try await TestCluster.with(nodes: 1, groups: 4) { cluster in
                 for number in 0..<20 { _ = try await cluster.put("k\(number)", "v", to: 1) }
                 #expect(try await cluster.terminate(1) == 0)
-                try await cluster.start(
-                    1, arguments: cluster.arguments(1) + ["--groups", "9", "--router", "range"])
+                let edited = try await TestCluster.command(
+                    cluster.arguments(1) + ["--groups", "9", "--router", "range"])
+                #expect(edited.status == 64 && edited.errors.contains("--groups 4"), "\(edited)")
+                try await cluster.start(1, arguments: cluster.base(1))
                 try await cluster.waitUntilReady()
                 for number in 0..<20 {
                     #expect(try await cluster.get("k\(number)", from: 1).text == "v")

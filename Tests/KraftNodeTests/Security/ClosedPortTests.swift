@@ -98,7 +98,7 @@ import Testing
                 if port == "http" { try await KraftServer(kraft, http: far).run() }
                 if port == "own" {
                     _ = try await KraftServer(kraft, http: near).listen(on: far, named: port) { _ in
-                        preconditionFailure("the port can't listen")
+                        SilentHandler()
                     }
                 }
             } catch { failure = error }
@@ -153,4 +153,12 @@ import Testing
             }
         }
     }
+}
+
+private final class SilentHandler: PortHandler {
+    func accept(_ socket: PortSocket) -> any PortClient { preconditionFailure("it doesn't listen") }
+    func turnEnds() {}
+    func sweep() -> Bool { false }
+    func stop() {}
+    var isOwing: Bool { false }
 }

@@ -141,8 +141,8 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
         return readiness.reason(node, at: loop.now, needsAllGroups: needsAllGroups)
     }
 
-    /// Deletes the keyspaces' descriptions, which old folders lack.
-    package func removeDescriptions() { loop.node.descriptions = [:] }
+    /// Deletes the keyspaces' descriptions and arguments, which old folders lack.
+    package func removeDescriptions() { (loop.node.descriptions, loop.node.arguments) = ([:], [:]) }
 
     // MARK: The host
 
