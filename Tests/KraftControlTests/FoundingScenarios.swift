@@ -185,6 +185,7 @@ extension SimulatedCluster {
             #expect(error?.message.contains(missing) == true, "\(String(describing: error))")
         }
         #expect(await node(1).cluster.health().reasons.contains { $0.contains("met \(missing)") })
+        #expect(try await node(1).cluster.explain().findings.map(\.code) == [.notFounded])
         #expect(!isReady(1))
     }
 }

@@ -66,7 +66,7 @@ struct PortCheck {
             }
         }
         guard faults.isEmpty else {
-            throw KraftError(.configuration, faults.joined(separator: "\n"))
+            throw KraftError(.configuration, faults.joined(separator: ". Likewise, "))
         }
     }
 

@@ -108,6 +108,7 @@ public struct ClusterHealth: Hashable, Sendable {
         // Peers and groups only seem to fail to a node that the others don't talk to.
         let isExcluded: Bool =
             refusal != nil || status.hasLeft || status.foundingConflict?.isOutvoted == true
+            || status.foundingDelay != nil && !status.isJoining
         if !isExcluded { judgeSilentPeers(status) }
         if verdict != .healthy { reasons += status.neededDialFailures.map(\.description) }
         for worker in status.stuckWorkers { add(.workerStuck, worker.description) }

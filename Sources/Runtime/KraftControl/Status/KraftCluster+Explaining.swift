@@ -167,8 +167,13 @@ extension KraftCluster {
             $0.code == Explanation.Code.shutOut.rawValue
         }
         if !isShutOut, !kraft.configuration.joins, await kraft.foundingDelay != nil {
+            let missing: [NodeID] = await kraft.peers().filter { $0.bootCount == 0 }.map(\.node)
+            let unmet: String = missing.map { "node \($0)" }.joined(separator: ", ")
             whole.condition.problems.append(
-                .init(.notFounded, "waits for its cluster to be founded"))
+                .init(
+                    .notFounded,
+                    "waits for its cluster to be founded"
+                        + (missing.isEmpty ? "" : ", and hasn't met \(unmet)")))
         }
         return whole
     }

@@ -250,7 +250,7 @@ extension Explanation {
             [.foundingConflict, .outvoted]:
                 "Keep the side that has your data. Start the other nodes with --join, and move their folders aside first. See docs/runbook.md#nodes-were-founded-differently",
             [.notFounded]:
-                "Start all first nodes. If this is a new cluster that doesn't begin then, run 'kraft-node init' once. If the cluster has data, never do that: see docs/runbook.md#a-first-node-waits-for-its-cluster",
+                "Check that all first nodes run, on their own data folders. If this is a new cluster that has --founding on-init or is to begin without a node, run 'kraft-node init' once. If the cluster has data, never do that: see docs/runbook.md#a-first-node-waits-for-its-cluster",
             [.notJoined]:
                 "Check the addresses in --join and the cluster id. See docs/runbook.md#a-node-isnt-let-in",
             [.noPartitionKey]:

@@ -35,9 +35,10 @@ package struct NodeCondition: Codable, Sendable {
         /// Replaces the remedy of the code.
         var remedy: String?
 
-        /// Whether this problem makes the other nodes refuse to talk to this node.
+        /// Whether this problem keeps the node out of a working cluster, so that it can't judge one.
         var isExclusion: Bool {
-            [.hasLeft, .outvoted, .shutOut, .frozen].contains(Explanation.Code(rawValue: code))
+            [.hasLeft, .outvoted, .shutOut, .frozen, .notFounded].contains(
+                Explanation.Code(rawValue: code))
         }
 
         package init(

@@ -66,7 +66,7 @@ extension Engine {
         if isAutomatic, missing.isEmpty { return nil }
         return "this node waits for its cluster"
             + (missing.isEmpty ? "" : ", and hasn't met \(names(missing))")
-            + (isAutomatic ? ". Start all first nodes" : "")
+            + (isAutomatic ? ". Start all first nodes" : ". It is set to begin none by itself")
             + ". Only if the cluster has never had data, found it with 'kraft-node init' or "
             + "initializeCluster"
     }
@@ -112,7 +112,7 @@ extension Engine {
     package var foreignCluster: String? {
         guard let refusal = links.joining.foreignRefusal, links.members.isEmpty else { return nil }
         return "join: reaches another cluster than the one that this data folder has begun "
-            + "(\(refusal)). To join it, move the folder aside. To serve the folder, start without --join"
+            + "(\(refusal.prefix { $0 != ";" })). To join it, move the folder aside. To serve the folder, start without --join"
     }
 }
 
