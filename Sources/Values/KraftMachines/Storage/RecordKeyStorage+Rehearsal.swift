@@ -5,7 +5,7 @@ extension RecordKeyStorage {
     func rehearse(
         _ command: [UInt8], at context: ApplyContext, in machine: Machine, _ state: KeyedGroupState
     ) -> KeySet? {
-        guard Machine.traits.rehearsesCommands,
+        guard !Machine.traits.isObject,
             let decoded = ByteReader.value(Machine.Command.self, of: command, as: .command)
         else { return nil }
         let original: RecordStorage = machine.records.storage
