@@ -223,6 +223,10 @@ extension SimulatedCluster {
                     $0.contains("keyspace shop") && $0.contains(key)
                 }
             }
+            // Placement may have just split another group off.
+            try await eventually("all groups have leaders") {
+                await !calls.health().reasons.contains { $0.hasSuffix("is electing a leader") }
+            }
             let health: ClusterHealth = await calls.health(showsKeys: false)
             #expect(health.verdict == .healthy && health.warnings.count == 1, "\(health.reasons)")
             #expect(!health.warnings.joined().contains(key))

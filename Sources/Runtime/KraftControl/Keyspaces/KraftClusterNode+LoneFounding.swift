@@ -71,10 +71,11 @@ extension KraftClusterNode {
             do throws(KraftError) {
                 let origin: KeyspaceOrigin = try await host.origin(
                     of: table, voters: opening.requestedVoters, isOnDemand: false)
-                _ = try await opening.checkArguments(against: origin)
+                let arguments: ArgumentHistory? = try await opening.checkArguments(against: origin)
                 guard origin.table === table else {
                     throw KeyspaceTable.otherBorders(table.name, nil)
                 }
+                if let arguments { await opening.remember(arguments) }
                 guard origin.source == .firstOpening else { return }
                 if origin.voters.contains(host.node) {
                     let errors: [KraftError?] = await host.creatable(among: table.firstGroups)

@@ -43,7 +43,10 @@ extension KraftClusterNode {
         let keyspace: KeyspaceOpening.Registration = try await opening.register(make, hosted)
         let plan = OpeningPlan(try await opening.gatherFacts(about: keyspace))
         let opened: LoopKeyspace? = try await opening.execute(plan, for: keyspace)
-        if let arguments, opened != nil { await opening.remember(arguments) }
+        // A founding that is put off judges the arguments again, once the others are heard.
+        if let arguments, opened != nil, plan.founding != .later(.onceHeard) {
+            await opening.remember(arguments)
+        }
         return opened
     }
 
