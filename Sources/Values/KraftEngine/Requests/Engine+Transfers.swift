@@ -133,9 +133,9 @@ extension Engine {
     /// Forces an election in a group. Its leader steps down; any other replica campaigns even if
     /// there is a leader. Lease promises are still kept. False if this replica can't lead.
     package mutating func forceElection(_ slot: GroupSlot, now: Instant) -> Bool {
-        guard !isFenced, groups.isLive(slot), groups[slot].isRunning, !groups[slot].isDamaged,
-            !groups[slot].isRestoring, !groups[slot].isUnborn, !awaitsBeginning
-        else { return false }
+        guard !isFenced, !awaitsBeginning, groups.isLive(slot), groups[slot].mayHoldElection else {
+            return false
+        }
         let leader = groups[slot].raft.leader
         if groups[slot].raft.isLeaderSupported, let index = links.peers.readyPosition(of: leader),
             now < links.peers[index].liveness.promisedUntil
@@ -178,4 +178,8 @@ extension Group {
     fileprivate func maySucceed(_ transfer: WaitingTransfer) -> Bool {
         raft.isLeader ? raft.isTransferring : transfer.hasBegun
     }
+}
+
+extension Group {
+    fileprivate var mayHoldElection: Bool { isRunning && !isDamaged && !isRestoring && !isUnborn }
 }
