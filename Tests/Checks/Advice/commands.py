@@ -19,6 +19,32 @@ def a_client_lacks_its_credentials(site):
     site.shell(f"{line} {flag_in(site.complaint(line), '--token')} {token}")
 
 
+@situation("KraftConfiguration+Ports.swift")
+def a_port_would_be_open(site):
+    # The node gets a network of its own, in case it fails to refuse these addresses.
+    line = (
+        f"unshare --net --map-root-user {site.client} run --id 1 --data-dir open"
+        " --listen 0.0.0.0:7001 --peers 1=10.0.0.1:7001 --http 0.0.0.0:8001"
+    )
+    site.follow(site.complaint(line), "cert create", "--to made --nodes 1")
+    tls = {"--tls-cert": "node-1.pem", "--tls-key": "node-1-key.pem", "--tls-ca": "ca.pem"}
+    for files in (tls, {"--admin-token-file": "admin-token"}):
+        refusal = site.complaint(line)
+        line += "".join(f" {flag_in(refusal, flag)} made/{name}" for flag, name in files.items())
+    site.shell(f"sleep 20 | {line} --die-with-stdin | grep '^ready id=1'")
+    site.found(*site.secure())
+
+
+@situation("NodeEntry.swift")
+def the_number_of_groups_is_edited(site):
+    site.found()
+    site.kill(3)
+    site.start(3, flags=["--groups", "2"])
+    refusal = site.logged(3, "began with --router")
+    site.restart(3)
+    site.follow(refusal, "group split", "kv-0 --wait --timeout 2m")
+
+
 @situation()
 def tokens_are_turned_off_and_on(site):
     site.found(*site.secure())

@@ -71,6 +71,12 @@ def an_emptied_pod_follows_the_log_of_a_peer(site):
     site.follow(site.logged(2, "has lost its data"), "member leave", f"--url {site.url(2)}")
 
 
+@situation("KraftError+Received.swift")
+def an_emptied_pod_follows_its_refusal(site):
+    lose_volume(site, 3)
+    site.follow(site.logged(3, "has lost its data folder, or has another one"), "member leave")
+
+
 @situation("PeerIdentity.swift")
 def an_emptied_node_joins(site):
     lose_volume(site, 3, join=1)
@@ -165,6 +171,9 @@ def only_a_later_pod_survives(site):
     site.shell("kraft-node member leave 1 --timeout 2m --url " + site.url(2))
     wait_until("node 4 votes", lambda: votes("kv-0") and votes("kraft.directory"))
     recover(site, 4, [1, 2, 3])
+    # The first pods would return unaided if the survivor dialled one of them as its seed.
+    site.restart(4, join=9)
+    site.wait_until_ready()
     site.start(1, 2, 3)
     site.follow_runbook(site.remedy("not_founded"))
 

@@ -86,11 +86,12 @@ def a_cluster_waits_for_init(site):
     site.start(1)
     remedy = site.remedy("not_founded")
     refusal = site.request(1, "GET", "/readyz").text
+    logged = site.logged(1, "waits for its cluster")
     site.follow(site.follow(remedy, "init"), "status")
     site.start(2, 3)
     site.fill()
     site.follow(refusal, "init")
-    site.follow(site.logged(1, "waits for its cluster"), "init")
+    site.follow(logged, "init")
 
 
 @situation("not_joined")
