@@ -16,10 +16,13 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     @inlinable public init(_ rawValue: UInt16) { self.rawValue = rawValue }
 
     /// The newest format that this version of Kraft reads and writes.
-    @inlinable public static var newest: FormatVersion { FormatVersion(8) }
+    @inlinable public static var newest: FormatVersion { FormatVersion(9) }
     /// The oldest format in which a node of this version runs. It raises an older data folder to this
     /// format, and refuses nodes that can't use it.
     @inlinable public static var oldest: FormatVersion { FormatVersion(8) }
+    /// The format in which a call is whole or refused: it keeps to the keys that its machine
+    /// declares, and a session knows the command of each number.
+    package static let wholeCalls = FormatVersion(9)
     /// A later format in which nothing differs. Only simulations use it, to rehearse an upgrade.
     package static let rehearsal = FormatVersion(0x7FFF)
 
