@@ -44,7 +44,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private(set) lazy var gate = LockGate(self)
     private(set) lazy var keyRules = KeyRuleProposer(self)
     private(set) lazy var pauses = PauseService(host)
-    private lazy var reports = ReportService(host, pauses)
+    private lazy var reports = ReportService(self)
     private(set) lazy var changes: ChangeService = ChangeService(host, keyspaces) {
         [unowned self] call in
         if let group = call.attempt.contact { readAgain(call, group) }
@@ -97,7 +97,10 @@ final class GroupService: LoopServer, @unchecked Sendable {
             // A node that was founded differently must answer `conflict`, as its engine does.
             return host.inspect { $0.foundingConflict?.isOutvoted == true } ? nil : fault
         }
-        guard call.attempt.consistency != .local else { return nil }
+        // The query of a `readAll` is local, but waits for an entry that the leader has applied.
+        guard call.attempt.consistency != .local || call.attempt.reportStep != nil else {
+            return nil
+        }
         if !stalled.isEmpty, let end = stalled[slot] {
             if now < end { return .behind }
             stalled[slot] = nil
@@ -382,6 +385,10 @@ final class GroupService: LoopServer, @unchecked Sendable {
             host.after(milliseconds: GroupService.lockPauseMilliseconds(of: call)) { [self] in
                 readAgain(call, group)
             }
+        case .waiting where call.attempt.reportStep != nil:
+            call.refused(
+                KraftError(.unavailable, "the query is a long poll", group: group.name)
+                    .with(reason: .wouldWait))
         case .waiting(let span):
             // Leave a quarter of the time for delivering the answer.
             let rest = Duration(call.attempt.deadline - host.now) * 3 / 4
@@ -400,6 +407,13 @@ final class GroupService: LoopServer, @unchecked Sendable {
         calls.ask(leader, KeyspaceRequest(group.name, .makeRoom, timeout: .milliseconds(100))) {
             [self] _ in groupsMakingRoom.remove(group.name)
         }
+    }
+
+    /// Sends a request whose answer doesn't matter to the group's leader, if that is another node.
+    func tellLeader(of group: GroupContact, _ work: KeyspaceRequest.Work) {
+        guard let calls = keyspaces.calls(at: host.adapterIndex), let leader = calls.line(of: group)
+        else { return }
+        calls.ask(leader, KeyspaceRequest(group.name, work, timeout: .seconds(1))) { _ in }
     }
 
     /// Runs a slow query off the loop. The call holds a token meanwhile, so that `abandoned` fails

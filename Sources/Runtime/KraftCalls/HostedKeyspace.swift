@@ -224,7 +224,8 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         {
             return .waiting(span)
         }
-        guard Machine.needsWorker(own) else {
+        // While the loop ran the query of a `readAll`, the pauses of other groups couldn't end.
+        guard Machine.needsWorker(own) || call.attempt.reportStep != nil && traits.hasViews else {
             return Self.finish(box.withMachine { $0.answer(query, at: now) }, call, typed, keyRules)
         }
         return .slow { [machine = box.frozen, query] in

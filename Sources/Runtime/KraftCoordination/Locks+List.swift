@@ -96,7 +96,7 @@ extension Locks {
                         waitMilliseconds: span.wholeMilliseconds + 1, list: LockPage.Request())
                     polls.addTask {
                         // The next round finds out what has happened, and reports a lasting error.
-                        _ = try? await keyspace.readAll(
+                        _ = try? await keyspace.readEachGroup(
                             query, in: group.part, timeout: span + .seconds(1))
                     }
                 }
@@ -122,7 +122,7 @@ extension Locks {
                 .badRequest, "\(field): must have at most \(LockCommand.nameLimitBytes) bytes")
         }
         let keyspace: Keyspace<LockTable> = try await keyspace(timeout)
-        let answers: [LockStatus?] = try await keyspace.readAll(
+        let answers: [LockStatus?] = try await keyspace.readEachGroup(
             LockQuery(name: prefix, list: request), timeout: timeout)
         let pages: [LockPage] = answers.compactMap { $0?.page }
         guard pages.count == answers.count else {

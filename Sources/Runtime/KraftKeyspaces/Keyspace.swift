@@ -147,21 +147,41 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         }
     }
 
-    /// Sends a query to all groups that own keys, in parallel.
+    /// Sends a query to all groups that own keys, and returns their answers as of one moment.
     ///
-    /// Each key is covered by exactly one answer. But the answers are not one snapshot: of two
-    /// writes to different groups, they may show only the later write. For one moment, use `report`.
+    /// Each key is covered by exactly one answer. The answers show each transaction wholly or not at
+    /// all, and are for one time, so that equal deadlines have passed in all groups or in none.
+    /// If several groups are asked, their writes pause while they agree on that moment.
+    /// `readEachGroup` pauses nothing.
     ///
-    /// - Parameter query: The query that each group answers.
-    /// - Parameter consistency: How fresh each answer must be.
+    /// - Parameter query: The query that each group answers. A long poll first waits in each group.
+    /// - Parameter consistency: How fresh the answers must be. With `bounded` or `local`, they are
+    ///   from different moments, like those of `readEachGroup`.
     /// - Parameter part: Restricts the query to the groups that own some of these keys. Nil means
     ///   all keys.
     /// - Parameter timeout: The time for all attempts together. Nil means the configuration's
     ///   `requestTimeout`.
     /// - Returns: One answer for each group that was asked, in the order of `groups`.
-    /// - Throws: `unavailable` if some group doesn't answer in time. `badRequest` if `part` is of
-    ///   another kind (range or hash) than the keyspace.
+    /// - Throws: `unavailable` if some group doesn't answer in time, or keys stay locked.
+    ///   `badRequest` if `part` is of another kind (range or hash) than the keyspace.
     public func readAll(
+        _ query: Schema.Query, _ consistency: ReadConsistency = .linearizable,
+        in part: KeyPart? = nil, timeout: Duration? = nil
+    ) async throws(KraftError) -> [Schema.Answer] {
+        switch consistency {
+        case .linearizable, .lease:
+            try await readAtOneMoment(query, consistency, in: part, for: .read, deadline(timeout))
+        case .bounded, .local:
+            try await readEachGroup(query, consistency, in: part, timeout: timeout)
+        }
+    }
+
+    /// Like `readAll`, but each group answers at a moment of its own, and no write pauses.
+    ///
+    /// Each key is covered by exactly one answer. But the answers may show half of a transaction, or
+    /// only the later of two writes to different groups. Use it for searches and lists whose records
+    /// don't depend on each other.
+    public func readEachGroup(
         _ query: Schema.Query, _ consistency: ReadConsistency = .linearizable,
         in part: KeyPart? = nil, timeout: Duration? = nil
     ) async throws(KraftError) -> [Schema.Answer] {
@@ -230,7 +250,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
 
     // MARK: Implementation
 
-    private func answer(
+    func answer(
         of owner: Router.Owner, _ query: Schema.Query, _ consistency: ReadConsistency,
         _ deadline: ContinuousClock.Instant
     ) async -> Result<Schema.Answer, KraftError> {
@@ -324,7 +344,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     }
 
     @inline(never)
-    private func answer(of read: KeyspaceRead<Schema>, _ reply: ReplyBytes) throws(KraftError)
+    func answer(of read: KeyspaceRead<Schema>, _ reply: ReplyBytes) throws(KraftError)
         -> Schema.Answer
     {
         if let answer = read.answer {

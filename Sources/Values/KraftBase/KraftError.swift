@@ -79,6 +79,8 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let spentSequence = Reason(rawValue: "spentSequence")
         /// A replica has refused early. Another replica may serve the request, or this one later.
         package static let replicaCannotServe = Reason(rawValue: "replicaCannotServe")
+        /// A long poll would wait, which it can't do while its group is paused for it.
+        package static let wouldWait = Reason(rawValue: "wouldWait")
         /// A node's routing table gives the command's keys to another group.
         package static let foreignKeys = Reason(rawValue: "foreignKeys")
         /// The node that was asked can't serve such a request.

@@ -25,14 +25,16 @@ final class PauseService {
 
     /// Waits for the locks up to `lastLock`, so that writes aren't paused while those last.
     ///
+    /// - Parameter reply: The answer once they are gone.
     /// - Parameter isAwaited: Whether a lock counts at this time of its group.
     func awaitLocks(
         of replica: LedReplica, upTo lastLock: LogIndex, andDeadlines: Bool = false,
+        reply: [UInt8] = [],
         where isAwaited: @escaping @Sendable (TransactionTable.Lock, GroupTime) -> Bool
     ) -> EncodedAnswer {
         // After a recovery of volumes, no lock can be released until the keys are reassigned.
         guard host.inspect({ $0.awaitsReassignment?(replica.name) }) != true else {
-            return .bytes([])
+            return .bytes(reply)
         }
         let now: GroupTime = host.time(of: replica.slot)
         return .onMachine(of: replica.box) { [box = replica.box, keyspace = replica.keyspace] in
@@ -44,7 +46,7 @@ final class PauseService {
                     latest = lastLock
                 }
             }
-            return latest.map { .locked(upTo: $0) } ?? .bytes([])
+            return latest.map { .locked(upTo: $0) } ?? .bytes(reply)
         }
     }
 
@@ -93,12 +95,28 @@ final class PauseService {
         }
     }
 
+    /// Keeps a paused group from running the deadlines after `time`, until `resume`. Returns the earliest
+    /// time that any caller holds, because the group must serve that one first.
+    @discardableResult
+    func holdDeadlines(of replica: LedReplica, id: UInt64, after time: GroupTime) -> GroupTime {
+        pauses[replica.name]?.hold(id, after: time)
+        guard let earliest = pauses[replica.name]?.heldTime(at: host.now) else { return time }
+        try? host.change { engine, _ in engine.setHoldsDeadlines(true, of: replica.slot) }
+        return min(earliest, time)
+    }
+
     /// Lets the writes of a group go on, unless another backup or report shares the pause.
     func resume(_ group: GroupName, id: UInt64) {
-        guard pauses[group]?.leave(id, at: host.now) == true, let slot = host.slot(of: group) else {
-            return
+        guard let isOver = pauses[group]?.leave(id, at: host.now), let slot = host.slot(of: group)
+        else { return }
+        let isHeld: Bool = pauses[group]?.heldTime(at: host.now) != nil
+        try? host.change { engine, now in
+            if isOver {
+                engine.endPause(slot, now: now)
+            } else {
+                engine.setHoldsDeadlines(isHeld, of: slot)
+            }
         }
-        try? host.change { engine, now in engine.endPause(slot, now: now) }
     }
 
     func resume(groupsIn contains: (GroupName) -> Bool, id: UInt64) {

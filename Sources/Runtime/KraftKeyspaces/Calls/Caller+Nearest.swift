@@ -37,7 +37,9 @@ extension Caller {
 extension GroupCall {
     /// Whether any replica can answer the call by itself.
     var mayBeStale: Bool {
-        guard case .read = attempt.work, !needsLeader else { return false }
+        guard case .read = attempt.work, !needsLeader, attempt.reportStep == nil else {
+            return false
+        }
         switch attempt.consistency {
         case .local, .bounded: return true
         case .linearizable, .lease: return false

@@ -107,7 +107,8 @@ package struct Attempt {
     package var closure: ClosureQuery?
     /// For which time on the cluster's clock the replica has answered such a query.
     package var answerTime: GroupTime = .zero
-    /// Set if a query has a key, but each group is asked for its own records.
+    /// Set if a query has a key, but each group is asked for its own records. Each `ReportStep` of a
+    /// `readAll` has it too.
     package var isForAllGroups: Bool = false
     /// See `KeyspaceRequest.allowedPrefixes`.
     package var allowedPrefixes: [[UInt8]]?

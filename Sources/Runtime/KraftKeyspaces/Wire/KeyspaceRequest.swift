@@ -138,9 +138,10 @@ package enum KeyspaceAnswer: BinaryCodable {
 extension ReadConsistency {
     package init(_ freshness: KeyspaceRequest.Freshness) {
         switch freshness {
-        case .linearizable, .ignoringLocks, .report(.check), .report(.answer): self = .linearizable
+        case .linearizable, .ignoringLocks: self = .linearizable
         case .lease, .leader: self = .lease
-        case .local, .report(.pause), .report(.end): self = .local
+        case .local: self = .local
+        case .report(let step): self = step.consistency
         case .bounded(let time): self = .bounded(.milliseconds(Int64(clamping: time)))
         }
     }
@@ -165,7 +166,7 @@ extension GroupCall {
         case .ignoringLocks: attempt.ignoresLocks = true
         case .report(let step):
             attempt.reportStep = step
-            needsLeader = true
+            needsLeader = step.needsLeader
         default: break
         }
     }

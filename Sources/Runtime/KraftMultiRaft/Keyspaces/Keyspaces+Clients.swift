@@ -61,7 +61,8 @@ extension KeyspaceRequest {
         case .propose(let command, _, _, _):
             guard let host else { throw Keyspaces.notOpen }
             return [(nil, host.reach(ofCallOn: host.key(ofCommand: command)))]
-        case .read(_, .report, _): return [(nil, .all)]
+        case .read(_, .report(let step), _) where step.runsReport || !isForAllGroups:
+            return [(nil, .all)]
         case .read(let query, _, _):
             guard let host else { throw Keyspaces.notOpen }
             if let listed = host.builtInType?.listedKeys(ofQuery: query) {

@@ -34,7 +34,7 @@ extension KeyspaceQueues {
     func sources(
         of queue: String, _ consistency: ReadConsistency = .linearizable, _ timeout: Duration
     ) async throws(KraftError) -> [String] {
-        try await keyspace.readAll(.sources(of: queue), consistency, timeout: timeout)
+        try await keyspace.readEachGroup(.sources(of: queue), consistency, timeout: timeout)
             .flatMap(\.statuses).map(\.name).sorted()
     }
 
@@ -117,7 +117,7 @@ extension KeyspaceQueues {
     package func resumeMoves(after seen: [String: [UInt64]]) async -> [String: [UInt64]] {
         // Local reads leave idle groups asleep. Each group is asked alone, because some may be down.
         let answers: [[QueueAnswer]] = await keyspace.groups.mapAtOnce { [keyspace] in
-            (try? await keyspace.readAll(
+            (try? await keyspace.readEachGroup(
                 .moving, .local, in: $0.part, timeout: KeyspaceQueues.stallTime)) ?? []
         }
         var progress: [String: [UInt64]] = [:]

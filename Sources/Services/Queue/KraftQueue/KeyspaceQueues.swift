@@ -76,7 +76,7 @@ package final class KeyspaceQueues: Sendable {
         let (deadline, pageSize) = (Environment.now + timeout, 1_000)
         var start = start
         while true {
-            let answers = try await keyspace.readAll(
+            let answers = try await keyspace.readEachGroup(
                 .list(from: start, limit: pageSize, hasNotes: false), consistency,
                 timeout: deadline.timeLeft)
             let pages = answers.map(\.statuses)

@@ -89,7 +89,8 @@ final class OpenCollection: Sendable {
         let part = placement.flatMap {
             spec.part(for: selection.filter?.using(query.extras.fields ?? []), in: $0)
         }
-        let answers = try await keyspace.readAll(query, consistency, in: part, timeout: timeout)
+        let answers = try await keyspace.readEachGroup(
+            query, consistency, in: part, timeout: timeout)
         guard !answers.contains(where: \.isUnreadable) else {
             throw KraftError(
                 .unavailable, "a shard can't read the query: do the nodes run the same version?")

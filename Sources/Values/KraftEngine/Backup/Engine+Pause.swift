@@ -20,9 +20,15 @@ extension Engine {
         if groups[slot].setDraining(isDraining), isDraining { retakeParked(of: slot) }
     }
 
+    /// Keeps a paused group from running deadlines by itself, or lets it again. Linearizable reads wait
+    /// while a held deadline is due. The hold ends with the pause.
+    package mutating func setHoldsDeadlines(_ holds: Bool, of slot: GroupSlot) {
+        groups[slot].pause?.holdsDeadlines = holds
+        touch(slot)
+    }
+
     package mutating func endPause(_ slot: GroupSlot, now: Instant) {
-        guard groups[slot].isPaused else { return }
-        groups[slot].pause = nil
+        guard groups[slot].pause.take() != nil else { return }
         // At once, so that later proposals don't overtake those that have waited.
         unpark(slot, now: now)
         touch(slot)
@@ -54,6 +60,7 @@ struct WritePause: Hashable {
     var end: Instant
     var steps: StepEncoding
     var isDraining: Bool = true
+    var holdsDeadlines: Bool = false
 
     /// Not inlined, because few proposals meet a pause.
     @inline(never)
@@ -89,8 +96,12 @@ extension Group {
     @inline(__always)
     var isPaused: Bool { pause != nil }
 
+    var holdsDeadlines: Bool { pause?.holdsDeadlines == true }
+
     fileprivate mutating func extendPause(until end: Instant, steps: StepEncoding) {
-        pause = WritePause(end: end, steps: steps, isDraining: pause?.isDraining ?? true)
+        pause = WritePause(
+            end: end, steps: steps, isDraining: pause?.isDraining ?? true,
+            holdsDeadlines: holdsDeadlines)
     }
 
     /// Returns whether that has changed a pause.

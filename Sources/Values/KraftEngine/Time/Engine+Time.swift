@@ -132,11 +132,11 @@ extension Engine {
     /// nothing expires, and reads continue. A read also waits for the last wall time entry.
     ///
     /// Nil if the read must be retried, because this leader hasn't applied its predecessors'
-    /// entries, is transferring leadership, or has just started and is waiting for other nodes'
-    /// clocks.
+    /// entries, is transferring leadership, holds its deadlines, or has just started and is waiting
+    /// for other nodes' clocks.
     mutating func advanceForRead(_ slot: GroupSlot, now: Instant) -> LogIndex? {
         guard groups[slot].hasAppliedOwnTerm else { return nil }
-        guard groups[slot].deadline != .never, !groups[slot].isClosed else { return .zero }
+        guard groups[slot].readsHeedDeadlines else { return .zero }
         guard !clock.isWaiting else { return nil }
         let time = time(of: slot, now: now)
         if canAppendAdvance { appendWallTimeIfDue(slot, now: now) }
@@ -144,8 +144,19 @@ extension Engine {
         if let index = groups[slot].awaitedAdvance(at: time, isOutdated: isOutdated) {
             return index
         }
-        guard !groups[slot].raft.isTransferring else { return nil }
+        guard groups[slot].mayAdvanceForRead else { return nil }
         return appendAdvance(slot, now: now) ?? .zero
+    }
+
+    /// How far the group's machine has come with its deadlines.
+    package func deadlineProgress(of slot: GroupSlot) -> DeadlineProgress {
+        groups[slot].deadlineProgress
+    }
+
+    /// Appends an advance to a time that the group's clock has reached. False if this leader can't
+    /// append at the moment.
+    package mutating func advance(_ slot: GroupSlot, to time: GroupTime, now: Instant) -> Bool {
+        appendAdvance(slot, upTo: time, now: now) != nil
     }
 
     private var canAppendAdvance: Bool {
@@ -153,13 +164,16 @@ extension Engine {
     }
 
     /// Appends an advance and returns its index. Nil if this node can't append at the moment.
-    private mutating func appendAdvance(_ slot: GroupSlot, now: Instant) -> LogIndex? {
-        if canAppendAdvance { appendWallTimeIfDue(slot, now: now) }
+    private mutating func appendAdvance(
+        _ slot: GroupSlot, upTo limit: GroupTime = .never, now: Instant
+    ) -> LogIndex? {
+        // A wall time entry has the present as its stamp, which would pass the limit.
+        if canAppendAdvance, limit == .never { appendWallTimeIfDue(slot, now: now) }
         guard canAppendAdvance, let index = groups[slot].raft.propose(count: 1) else {
             groups[slot].postponeAdvance(until: now + Engine.advancePause)
             return nil
         }
-        let time = stamp(slot, now: now)
+        let time = min(stamp(slot, now: now), limit)
         writeAdvance(slot, at: index, stamp: time, wall: nil)
         groups[slot].advanceAppended(at: index, time: time)
         rare.machinesAdvanced += 1
@@ -184,6 +198,21 @@ extension Engine {
         }
         touch(slot)
     }
+}
+
+/// How far a leader's state machine has come with its deadlines.
+package struct DeadlineProgress {
+    /// The highest stamp that has been applied. No later deadline has run.
+    package let appliedTime: GroupTime
+    /// The machine's next deadline, or `never`.
+    package let deadline: GroupTime
+    /// Whether an entry is on its way that will move the group's clock.
+    package let isAdvancing: Bool
+    /// The stamp of the last advance, if that has left the deadline as it was.
+    fileprivate let fruitlessTime: GroupTime?
+
+    /// Whether an advance to this time would have work to do.
+    package func isDue(at time: GroupTime) -> Bool { deadline <= time && fruitlessTime != time }
 }
 
 /// The last entry that this leader appended to advance a group's machine.
@@ -227,7 +256,18 @@ extension Group {
     /// The machine's deadline; nil if it has none, or this replica can't advance it now.
     @inline(__always)
     fileprivate var deadlineToAdvance: GroupTime? {
-        deadline != .never && mayAdvance ? deadline : nil
+        deadline != .never && mayAdvance && !holdsDeadlines ? deadline : nil
+    }
+
+    @inline(__always)
+    fileprivate var readsHeedDeadlines: Bool { deadline != .never && !isClosed }
+
+    fileprivate var mayAdvanceForRead: Bool { !raft.isTransferring && !holdsDeadlines }
+
+    fileprivate var deadlineProgress: DeadlineProgress {
+        DeadlineProgress(
+            appliedTime: time, deadline: deadline, isAdvancing: hasAdvanceInFlight,
+            fruitlessTime: advance.repeats > 0 ? advance.time : nil)
     }
 
     /// An entry that advances the machine is on its way.

@@ -64,8 +64,9 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
             await call(isFresh ? "queries" : "stale queries", [script], isOrdered: isFresh) {
                 [try Machine.observations(in: await caller.read(script, mode, timeout: timeout))]
             }
-        case 12: await readAll(by: caller, timeout: timeout)
-        case 20, 21: await readAll(by: caller, timeout: timeout, isReport: true)
+        case 12: await readAll(by: caller, timeout: timeout, as: .eachGroup)
+        case 20: await readAll(by: caller, timeout: timeout, as: .report)
+        case 21: await readAll(by: caller, timeout: timeout)
         case 22...: await runClosure(by: caller, timeout: timeout)
         case 13:
             guard let session = try? await caller.openSession() else { return }
@@ -149,19 +150,28 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
         cluster.simulation.note("closure from \(start): \(query): \(commands + sideCommands)")
     }
 
-    /// Each group's answer is from one moment. A key that no group has shown was absent at some moment.
+    enum WholeRead { case all, report, eachGroup }
+
+    /// The answers of `readAll` and of a report are from one moment. Otherwise each group's answer is, and a
+    /// key that no group has shown was absent at some moment.
     @discardableResult
-    func readAll(by caller: Keyspace<Machine>, timeout: Duration, isReport: Bool = false) async
+    func readAll(by caller: Keyspace<Machine>, timeout: Duration, as kind: WholeRead = .all) async
         -> [String: Int]?
     {
+        let hasMoments: Bool = cluster.nodes.allSatisfy {
+            cluster.simulation.format(on: $0) ?? .newest >= .wholeCalls
+        }
         let script = Script(id: 0, key: nil, scans: true)
         let start: UInt64 = clock.tick()
         var answers: [Observations]?
         await call("reads of all", [script], isOrdered: false) {
-            answers = try await
-                (isReport
-                ? caller.report(script, timeout: timeout)
-                : caller.readAll(script, timeout: timeout)).map(Machine.observations)
+            let found: [Machine.Answer] =
+                switch kind {
+                case .all: try await caller.readAll(script, timeout: timeout)
+                case .report: try await caller.report(script, timeout: timeout)
+                case .eachGroup: try await caller.readEachGroup(script, timeout: timeout)
+                }
+            answers = try found.map(Machine.observations)
             return []
         }
         guard let answers else { return nil }
@@ -171,8 +181,8 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
             history.record(.call([script]), from: start, .answered(.replies([answer]), at: end))
             all.merge(answer.scanned) { first, _ in first }
         }
-        // Each group runs its deadlines up to its own answer.
-        if isReport, clock.lastDeadline < start {
+        // The history has deadlines in the order in which they ran, and a moment in that of their times.
+        if kind == .report || kind == .all && hasMoments, clock.lastDeadline < start {
             history.record(.report(all), from: start, .answered(.replies([]), at: end))
             counts.count("reports")
             return all
