@@ -12,6 +12,8 @@ package struct NodeRequest: Sendable {
     var body: [UInt8]?
     /// Whether the request may change something. Its outcome can then be unknown.
     package var isWrite = false
+    /// What the path and the query ask of a read.
+    package var consistency: ReadConsistency = .linearizable
     /// A write's session and sequence number. With a tag, the write takes effect once however often
     /// it is sent.
     var tag: (session: String, sequence: UInt64)?
@@ -74,6 +76,7 @@ package final class HTTPNodes: Sendable {
     package func ask(
         _ request: NodeRequest, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> HTTPClientAnswer {
+        try await (request.isWrite ? PlainCall.write : .read(request.consistency)).admit()
         var attempts: Failover<String>.Attempts = failover.attempts(
             isRepeatable: request.isRepeatable)
         var (request, deadline): (NodeRequest, ContinuousClock.Instant) = (request, deadline)

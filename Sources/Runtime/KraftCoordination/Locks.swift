@@ -143,6 +143,7 @@ public struct Locks: Sendable {
         -> LockGrant
     {
         try check(request.command(queueTTL: .zero))
+        try await PlainCall.write.admit()
         let end: ContinuousClock.Instant? = request.wait.map { Environment.now + $0 }
         // An attempt without an answer may have got the lock. Only a later answer settles that.
         var doubt: KraftError?

@@ -27,7 +27,8 @@ package enum Environment {
         try await sleep(until: now + span)
     }
 
-    /// Starts a task that isn't cancelled with the present one.
+    /// Starts a task that isn't cancelled with the present one, and is no part of a transaction's
+    /// closure. So a call of the program must pass `PlainCall.admit` before it moves to such a task.
     ///
     /// - Parameter executor: For work that must go on while the program keeps all cores busy. The
     ///   tasks that this work spawns inherit the executor. The simulator ignores it.
@@ -45,7 +46,7 @@ package enum Environment {
                 Task(executorPreference: executor, operation: body)
             }
         }
-        return staysInTrace ? start() : TraceContext.within(nil, start)
+        return RunningClosure.outside { staysInTrace ? start() : TraceContext.within(nil, start) }
     }
 }
 

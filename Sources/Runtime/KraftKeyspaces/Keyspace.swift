@@ -71,14 +71,11 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     ) async -> [Result<Schema.Reply, KraftError>] {
         var results: [Result<Schema.Reply, KraftError>] = []
         results.reserveCapacity(commands.count)
-        let locked: LockedAttempt? = .current
         while results.count < commands.count {
             var requests = EncodedRequests(capacity: commands.count)
             for index in results.count..<commands.count {
                 let command: Schema.Command = commands[index]
-                let key: [UInt8] = checkedKey(of: command)
-                locked?.yield(toWriteOf: key, in: table)
-                requests.append(on: key) { command.encode(into: &$0) }
+                requests.append(on: checkedKey(of: command)) { command.encode(into: &$0) }
                 if requests.isFull { break }
             }
             let batch = AwaitedBatch(requests, in: onLoop, timeout: onLoop.span(timeout))

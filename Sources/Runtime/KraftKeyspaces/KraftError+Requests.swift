@@ -16,6 +16,14 @@ extension KraftError {
             group: group)
     }
 
+    /// For a cancelled task's call with a number of a session that may have been used before.
+    package static var cancelledRepetition: KraftError {
+        KraftError(
+            .outcomeUnknown,
+            "the task was cancelled, and an earlier call with this number may have taken effect: "
+                + "repeat it in a task that isn't cancelled")
+    }
+
     package static let loopHasEnded: KraftError = KraftError(
         .unavailable, "the node is not running"
     ).with(reason: .closed)

@@ -38,6 +38,12 @@ package final class AwaitedBatch: CallBatch, @unchecked Sendable {
     /// Makes all requests. Returns when they have ended, or soon if the task is cancelled.
     package func run() async {
         guard !outcomes.isEmpty else { return }
+        do throws(KraftError) {
+            try await RunningClosure.current?.admit(consistency.map(PlainCall.read) ?? .write)
+        } catch {
+            outcomes = Array(repeating: .failed(error), count: outcomes.count)
+            return
+        }
         _ = await task.wait {
             if !keyspace.execute({ [self] in startMore() }) { stop(.loopHasEnded) }
         } onCancel: {

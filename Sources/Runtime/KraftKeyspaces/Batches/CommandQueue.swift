@@ -11,7 +11,6 @@ final class CommandQueue: Sendable {
         in keyspace: LoopKeyspace
     ) {
         let parent: TraceContext? = .current
-        LockedAttempt.current?.yield(toWriteOf: key, in: keyspace.table)
         // Nil if the command can't share a batch with those that are queued.
         let isFirst: Bool? = pending.withLock { pending in
             guard parent == nil, pending?.timeout ?? timeout == timeout,
@@ -75,6 +74,7 @@ final class CommandWaiter: @unchecked Sendable {
     /// Runs `start`, and returns when the command has ended, or soon if the task is cancelled.
     @inline(__always)
     func wait(in keyspace: LoopKeyspace, start: () -> Void) async {
+        if let closure = RunningClosure.current, await isRefused(by: closure) { return }
         let hasStarted: Bool = await task.wait(start: start) {
             // Only the loop knows whether an attempt is in flight.
             keyspace.execute { [self] in
@@ -82,6 +82,12 @@ final class CommandWaiter: @unchecked Sendable {
             }
         }
         if !hasStarted { failure = .error(.cancelled()) }
+    }
+
+    @inline(never)
+    private func isRefused(by closure: RunningClosure) async -> Bool {
+        do throws(KraftError) { try await closure.admit(.write) } catch { failure = .error(error) }
+        return failure != nil
     }
 
     /// The outcome, after `wait`.

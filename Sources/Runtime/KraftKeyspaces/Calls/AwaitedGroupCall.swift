@@ -24,12 +24,14 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
 
     /// Like `reply`, but saves two allocations. A cancellation can overtake the job, so the job
     /// must do nothing unless `isAwaited`.
+    ///
+    /// The call counts as a write, unless the `attempt` says otherwise before the job runs.
     @inline(__always)
     package final func run(
         by caller: Caller, _ job: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> ReplyBytes {
         trace.parent = .current
-        if let locked = LockedAttempt.current { locked.admit(self) }
+        if let closure = RunningClosure.current { try await seekAdmission(by: closure) }
         let hasStarted: Bool = await task.wait {
             if !caller.network.execute(job) { failed(.loopHasEnded) }
         } onCancel: {
@@ -39,6 +41,22 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
         guard hasStarted else { throw .cancelled() }
         if let error { throw error }
         return bytes
+    }
+
+    @inline(never)
+    private func seekAdmission(by closure: RunningClosure) async throws(KraftError) {
+        switch attempt.work {
+        case .write, .transact: try await closure.admit(.write)
+        // The transaction's own reads are marked.
+        case .read where attempt.closure == nil:
+            try await closure.admit(
+                .read(attempt.reportStep == nil ? attempt.consistency : .linearizable))
+            // Such a read waits for locks, and the closure's own end only after the closure.
+            if case .bounded = attempt.consistency, let id = closure.attempt {
+                attempt.closure = ClosureQuery(under: id, wantsReport: false)
+            }
+        case .read, .other: break
+        }
     }
 
     /// Whether the task still waits. Once this is false, the task may read the call at any time, so
@@ -93,6 +111,7 @@ extension Caller {
         timeout: Duration, isRepeated: Bool = false
     ) async throws(KraftError) -> [UInt8] {
         let call = AwaitedGroupCall()
+        call.attempt.work = .other(work)
         return try await call.reply(by: self) { [self] in
             start(
                 call, work, to: group, in: table, timeout: Nanoseconds(timeout),
@@ -113,9 +132,7 @@ extension Caller {
     package func onLoop<Value: Sendable>(
         or ended: Value, _ body: @escaping @Sendable (@escaping (Value) -> Void) -> Void
     ) async -> Value {
-        let wait: LockedAttempt.Wait? = LockedAttempt.current?.beginWait()
-        defer { wait?.end() }
-        return await withUnsafeContinuation { continuation in
+        await withUnsafeContinuation { continuation in
             let isTaken = network.execute { body { continuation.resume(returning: $0) } }
             if !isTaken { continuation.resume(returning: ended) }
         }

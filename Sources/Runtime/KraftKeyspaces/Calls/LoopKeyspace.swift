@@ -142,6 +142,7 @@ public final class LoopKeyspace: Sendable {
         let results = await queries.mapAtOnce { route, query -> Result<[UInt8], KraftError> in
             let call = AwaitedGroupCall()
             (call.attempt.payload, call.keepsRetrying) = (query, true)
+            (call.attempt.work, call.attempt.consistency) = (.read, consistency)
             let timeout = Nanoseconds(deadline.timeLeft)
             do throws(KraftError) {
                 return .success(
@@ -184,12 +185,15 @@ public final class LoopKeyspace: Sendable {
         run.start(timeout: timeout, keepsRetrying: false, under: nil, then: then)
     }
 
-    /// Executes a transaction for a task, from any thread. A cancelled task still waits for the
-    /// outcome.
+    /// Executes a transaction for a task, from any thread. A cancelled task begins none, but
+    /// waits for the outcome of one that has begun.
     public func perform(
         _ transaction: Transaction, in session: SessionTag?, timeout: Duration
     ) async -> Transaction.Outcome {
-        await caller.onLoop(or: .failed(.loopHasEnded)) {
+        do throws(KraftError) {
+            try await PlainCall.write.admit(mayBeRepeated: session != nil)
+        } catch { return .failed(error) }
+        return await caller.onLoop(or: .failed(.loopHasEnded)) {
             [self, parent = TraceContext.current] then in
             TransactionRun(transaction, in: [table], session: session, by: caller)
                 .start(

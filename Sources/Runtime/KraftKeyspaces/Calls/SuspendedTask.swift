@@ -26,9 +26,7 @@ package struct SuspendedTask: ~Copyable, Sendable {
     ///   and may overtake `start`.
     @inline(__always)
     package func wait(start: () -> Void, onCancel: @Sendable () -> Void) async -> Bool {
-        let wait: LockedAttempt.Wait? = LockedAttempt.current?.beginWait()
-        defer { wait?.end() }
-        return await withTaskCancellationHandler {
+        await withTaskCancellationHandler {
             await withUnsafeContinuation { (task: Continuation) in
                 continuation.store(unsafeBitCast(task, to: UInt.self), ordering: .relaxed)
                 if begin(.waiting) { start() } else { task.resume(returning: false) }

@@ -32,12 +32,12 @@ public final class InteractiveTransaction: Sendable {
     private let state = Mutex(State())
     private let deadline: ContinuousClock.Instant
     /// The attempt under whose locks the closure runs, if any.
-    private let locked: LockedAttempt?
+    private let locked: StaleAttempt?
 
-    init(deadline: ContinuousClock.Instant, under locked: LockedAttempt?) {
+    init(deadline: ContinuousClock.Instant, under locked: StaleAttempt?) {
         self.deadline = deadline
         self.locked = locked
-        state.withLock { $0.commands.keyspaces = locked?.parts.keyspaces ?? [] }
+        state.withLock { $0.commands.keyspaces = locked?.keyspaces ?? [] }
     }
 
     /// Answers a query about one key. Two answers may be from different moments, but such a run is repeated.
@@ -67,7 +67,7 @@ public final class InteractiveTransaction: Sendable {
         async throws(KraftError) -> ReportedAnswer
     {
         let closure = ClosureQuery(under: locked?.id, wantsReport: true, at: locked?.time)
-        @Sendable func ask(isLocal: Bool) async -> Result<ReportedAnswer, KraftError> {
+        func ask(isLocal: Bool) async -> Result<ReportedAnswer, KraftError> {
             let call = AwaitedGroupCall()
             let timeout: Nanoseconds = call.readForClosure(
                 query, closure, isLocal: isLocal, within: Nanoseconds(deadline.timeLeft))
@@ -81,14 +81,10 @@ public final class InteractiveTransaction: Sendable {
                 return .success(seen)
             } catch { return .failure(error) }
         }
-        guard let locked else { return try await ask(isLocal: false).get() }
-        let result: Result<ReportedAnswer, KraftError> = await LockedAttempt.withoutCurrent {
-            guard locked.mayReadLocally, case .success(let local) = await ask(isLocal: true),
-                local.report.protection == .locked
-            else { return await ask(isLocal: false) }
-            return .success(local)
-        }
-        return try result.get()
+        guard locked?.mayReadLocally == true, case .success(let local) = await ask(isLocal: true),
+            local.report.protection == .locked
+        else { return try await ask(isLocal: false).get() }
+        return local
     }
 
     private func note(

@@ -5,7 +5,8 @@ extension Keyspace {
     /// sees only some of the changes. The keys may be in different groups. For keys in several
     /// keyspaces, use a `SpanningTransaction`.
     ///
-    /// Cancelling the task doesn't end the call early: it still waits for the outcome.
+    /// A cancelled task begins no transaction, and gets `cancelled`. Once the transaction has begun,
+    /// the call waits for its outcome, even if the task is cancelled.
     ///
     /// - Parameter commands: The commands, in the order in which they execute.
     /// - Parameter timeout: The time for all attempts together. Nil means the configuration's
@@ -186,6 +187,7 @@ public struct SpanningTransaction: Sendable {
         after first: Transaction, in session: SessionTag?, timeout: Duration
     ) async -> Transaction.Outcome {
         do throws(KraftError) {
+            try await PlainCall.write.admit(mayBeRepeated: session != nil)
             return try await outcome(of: encoded(after: first), session, isRepeated: false, timeout)
         } catch {
             return .failed(error)
@@ -230,7 +232,6 @@ public struct SpanningTransaction: Sendable {
     ) async throws(KraftError) -> Transaction.Outcome {
         guard let caller = keyspaces.first?.caller else { return .committed(replies: []) }
         let deadline = Environment.now + (timeout ?? caller.network.requestTimeout)
-        LockedAttempt.current?.yield(to: self)
         try checkOwner()
         if session == nil { try await admission?.check(until: deadline) }
         let rest = Nanoseconds(deadline.timeLeft)
@@ -244,7 +245,8 @@ public struct SpanningTransaction: Sendable {
     fileprivate func commit(
         in session: SessionTag?, isRepeated: Bool, timeout: Duration?
     ) async throws(KraftError) -> Replies {
-        try replies(
+        try await PlainCall.write.admit(mayBeRepeated: isRepeated)
+        return try replies(
             of: await outcome(
                 of: encoded(after: Transaction()), session, isRepeated: isRepeated, timeout),
             isRepeated: isRepeated)

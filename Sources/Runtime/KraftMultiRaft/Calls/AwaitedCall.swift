@@ -40,9 +40,14 @@ class AwaitedCall: Call, @unchecked Sendable {
         fail(.shutDown(mayTakeEffect ? .outcomeUnknown : .unavailable, group))
     }
 
-    /// Like `ended(submit:)`, in a span under the task's.
-    final func ended(as name: String, submit: () -> KraftError?) async {
-        let span: TraceSpan? = TraceContext.current?.startSpan(name)
+    /// Like `ended(submit:)`, for a command or a query of the program, in a span under the task's.
+    final func ended(as call: PlainCall, submit: () -> KraftError?) async {
+        do throws(KraftError) { try await RunningClosure.current?.admit(call) } catch {
+            self.error = error
+            return
+        }
+        let span: TraceSpan? = TraceContext.current?.startSpan(
+            mayTakeEffect ? "kraft.propose" : "kraft.read")
         await ended(submit: submit)
         if let group { span?.set("kraft.group", group.string) }
         span?.end(error?.code)

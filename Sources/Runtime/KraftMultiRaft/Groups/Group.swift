@@ -40,7 +40,7 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
         let call = ProposeCall(group: name)
         let bytes = ByteWriter(of: command)
         let submission = submission(.propose, call, route: route, timeout: timeout)
-        await call.ended(as: "kraft.propose") { queue.submit(submission, bytes) }
+        await call.ended(as: .write) { queue.submit(submission, bytes) }
         return try call.reply()
     }
 
@@ -58,7 +58,7 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
         let call = ProposeCall(group: name)
         let bytes = ByteWriter(of: command)
         let submission = submission(.propose, call, route: route, timeout: timeout)
-        await call.ended(as: "kraft.propose") { queue.submit(submission, bytes) }
+        await call.ended(as: .write) { queue.submit(submission, bytes) }
         return (call.index, try call.reply())
     }
 
@@ -85,7 +85,7 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
         var submission = submission(.proposeMany, call, route: route, timeout: timeout)
         submission.requestCount = ends.count
         let readied = submission
-        await call.ended(as: "kraft.propose") { queue.submit(readied, bytes) }
+        await call.ended(as: .write) { queue.submit(readied, bytes) }
         return call.replies()
     }
 
@@ -104,7 +104,7 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
         let call = ReadCall(
             group: name, access, query: query, isLocal: consistency == .local, wantsIndex: false)
         let submission = submission(of: call, consistency, route, timeout)
-        await call.ended(as: "kraft.read") { queue.submit(submission) }
+        await call.ended(as: .read(consistency)) { queue.submit(submission) }
         return try call.get()
     }
 
@@ -116,7 +116,7 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
         let call = ReadCall(
             group: name, access, query: query, isLocal: consistency == .local, wantsIndex: true)
         let submission = submission(of: call, consistency, route, timeout)
-        await call.ended(as: "kraft.read") { queue.submit(submission) }
+        await call.ended(as: .read(consistency)) { queue.submit(submission) }
         return (call.index, try call.get())
     }
 

@@ -4,7 +4,8 @@ extension KraftMultiRaft {
     ///
     /// - Parameter timeout: The time for all runs together. Nil means `requestTimeout`.
     /// - Parameter isolation: The actor on which the closure runs.
-    /// - Parameter body: It may run several times, so it should have no other effect.
+    /// - Parameter body: It may run several times, so it should have no other effect. A plain write or
+    ///   linearizable read in it fails the transaction with `badRequest`.
     /// - Returns: What the last run has returned.
     /// - Throws: What the closure throws, if its reads hold, or a `KraftError`. After any error but
     ///   `outcomeUnknown`, nothing took effect.

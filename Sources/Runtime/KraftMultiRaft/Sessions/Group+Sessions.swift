@@ -102,7 +102,13 @@ extension Group {
     package func proposeIndexed(
         _ command: some BinaryCodable, as tag: SessionTag, route: Epoch?, timeout: Duration
     ) async throws(KraftError) -> (index: LogIndex, reply: S.Reply) {
-        let call = try await finalCall(command, tag, route, timeout: timeout)
+        let call: ProposeCall
+        do throws(KraftError) {
+            call = try await finalCall(command, tag, route, timeout: timeout)
+        } catch {
+            // Only the caller knows whether it has used this number before.
+            throw error.code == .cancelled ? .cancelledRepetition : error
+        }
         do throws(KraftError) { return (call.index, try call.reply()) } catch {
             // Here `unavailable` means that the key was locked. Other errors say that the outcome
             // is unknown.
@@ -144,11 +150,13 @@ extension Group {
         return missing
     }
 
-    /// Ends a session. Does nothing if it isn't open.
+    /// Ends a session, even in a cancelled task. Does nothing if it isn't open.
     public func closeSession(
         _ id: SessionID, timeout: Duration? = nil
     ) async throws(KraftError) {
-        _ = try await changeSessions(.close(id), timeout: timeout)
+        try await evenIfCancelled { () async throws(KraftError) in
+            _ = try await changeSessions(.close(id), timeout: timeout)
+        }
     }
 
     // MARK: Implementation
@@ -175,6 +183,7 @@ extension Group {
         _ command: some BinaryCodable, _ tag: SessionTag, _ route: Epoch?, timeout: Duration
     ) async throws(KraftError) -> ProposeCall {
         guard tag.isSound else { throw badSequence }
+        try await RunningClosure.current?.admit(.write)
         var writer = ByteWriter(capacity: 80)
         writer.write(tag.session.rawValue)
         writer.write(tag.sequence)

@@ -44,8 +44,8 @@ public final class GroupSession: Sendable {
         try await keepAlive.touch(timeout: timeout)
     }
 
-    /// Ends the session. Later proposals in it fail with `sessionExpired`. If this throws, the
-    /// session will expire by itself.
+    /// Ends the session, even in a cancelled task. Later proposals in it fail with `sessionExpired`.
+    /// If this throws, the session will expire by itself.
     public func close(timeout: Duration? = nil) async throws(KraftError) {
         try await keepAlive.close(timeout: timeout)
     }

@@ -72,6 +72,8 @@ final class SessionKeepAlive: @unchecked Sendable {
     func close(timeout: Duration?) async throws(KraftError) {
         stop()
         window.close(KraftError(.sessionExpired, "the session was closed", group: group))
-        _ = try await change(.close(id), timeout)
+        try await evenIfCancelled { [self] () async throws(KraftError) in
+            _ = try await change(.close(id), timeout)
+        }
     }
 }

@@ -18,7 +18,7 @@ extension Cache {
         let call = AwaitedGroupCall()
         call.attempt.payload =
             [StoreQuery.reads.rawValue] + StoreReads.payload(readingWithTimeLeft: key)
-        call.keepsRetrying = true
+        (call.attempt.work, call.keepsRetrying) = (.read, true)
         let reply: ReplyBytes = try await call.run(by: keyspace.caller) { [self] in
             guard call.isAwaited else { return }
             evictor?.note(readOf: key)

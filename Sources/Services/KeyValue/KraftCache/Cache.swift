@@ -135,6 +135,7 @@ public final class Cache: Sendable {
         var query = ByteWriter(capacity: 1 + key.bytes.count)
         Cache.write(queryFor: key, into: &query)
         (call.attempt.payload, call.keepsRetrying) = (query.bytes, true)
+        (call.attempt.work, call.attempt.consistency) = (.read, consistency)
         if mayUseViews { call.attempt.views = keyspace.views }
         let reply: ReplyBytes = try await call.run(by: keyspace.caller) { [self] in
             guard call.isAwaited else { return }

@@ -32,6 +32,7 @@ extension KeyspaceQueues {
         _ request: LeaseRequest, attempt: UInt64?, from queue: String, wait: Duration,
         mustExist: Bool, _ timeout: Duration
     ) async throws(KraftError) -> (jobs: [Delivery], defaultWait: Duration) {
+        try await RunningClosure.current?.admit(.write)
         let call = LeaseCall(
             request: request, attempt: attempt, mustExist: mustExist, timeout: timeout)
         let end = Environment.now + wait
@@ -163,6 +164,7 @@ extension KeyspaceQueues {
         with options: QueueOptions = QueueOptions(),
         _ timeout: Duration
     ) async throws(KraftError) -> [QueueReply.Admission] {
+        try await PlainCall.write.admit()
         let action: QueueCommand.Action = .enqueue(jobs, creates: creates)
         let reply: QueueReply
         if jobs.contains(where: { $0.delayMilliseconds ?? 0 == 0 }),

@@ -169,15 +169,19 @@ public struct TaskQueues: Sendable {
         }
     }
 
-    /// Removes jobs that are done. Acking a job twice does no harm.
+    /// Removes jobs that are done, even in a cancelled task. Acking a job twice does no harm.
     ///
     /// - Throws: `conflict` if one of the jobs has since been delivered again. Then none is acked.
-    public func ack(_ jobs: [Job]) async throws(KraftError) { try await settle(jobs, .ack) }
+    public func ack(_ jobs: [Job]) async throws(KraftError) {
+        try await evenIfCancelled { () async throws(KraftError) in try await settle(jobs, .ack) }
+    }
 
     /// Reports that the work on these jobs has failed. Each job is delivered again after a backoff,
-    /// or is dead if it has used up its tries.
+    /// or is dead if it has used up its tries. It works in a cancelled task too.
     public func nack(_ jobs: [Job], reason: String = "") async throws(KraftError) {
-        try await settle(jobs, TaskQueues.nack(reason))
+        try await evenIfCancelled { () async throws(KraftError) in
+            try await settle(jobs, TaskQueues.nack(reason))
+        }
     }
 
     /// A long reason is truncated rather than refused, because the worker has failed already.

@@ -61,7 +61,7 @@ public struct VectorStore: Sendable {
                 query: [.lease: "&consistency=lease", .local: "&consistency=local"][consistency]
                     ?? "",
                 body: body == .null ? nil : Array(body.text.utf8))
-            request.isWrite = operation.isWrite
+            (request.isWrite, request.consistency) = (operation.isWrite, consistency)
             let answer = try await nodes.ask(request, deadline: .now + timeout).body
             guard let result = try? VectorOperation.parse(answer)["result"]
             else {
@@ -76,7 +76,9 @@ public struct VectorStore: Sendable {
     private func call(_ operation: VectorOperation, _ name: String, _ body: JSON = .null)
         async throws(KraftError) -> JSON
     {
-        try await send(operation, name, body, consistency, timeout)
+        // A write begins with a read of the catalog, whose refusal would name the wrong remedy.
+        if operation.isWrite { try await PlainCall.write.admit() }
+        return try await send(operation, name, body, consistency, timeout)
     }
 
     private func points(_ json: JSON?) throws(KraftError) -> [VectorPoint] {

@@ -48,7 +48,10 @@ extension Format7 {
         var isFirstRun = true
         return try await shop.transaction { transaction in
             let count = try await transaction.read(.count(source), in: shop)
-            if isFirstRun { _ = try await shop.propose(.add(source, 1)) }
+            if isFirstRun {
+                _ = try await Task.detached { [shop] in try await shop.propose(.add(source, 1)) }
+                    .value
+            }
             isFirstRun = false
             try transaction.add(.add(source, -count), to: shop)
             try transaction.add(.add(target, count), to: shop)

@@ -171,7 +171,8 @@ extension Format7 {
             try await shop.transaction { transaction in
                 let sum = try await transaction.read(.sum(prefix: "open/"), in: shop)
                 if isFirstRun {
-                    _ = try await shop.propose(.add("open/stale", 1))
+                    _ = try await Task.detached { try await shop.propose(.add("open/stale", 1)) }
+                        .value
                 } else {
                     run.yield()
                     try await Task.sleep(for: day)

@@ -118,19 +118,19 @@ final class ClosureClients<Machine: ScriptedMachine>: @unchecked Sendable {
         return try answers.map { try $0.get() }
     }
 
-    /// Calls the keyspace from inside a closure that has read this key. The first run's write makes the
-    /// closure run again, and the second run's calls meet the closure's own locks.
+    /// Runs inside a closure that has read this key. In the first run a rival writes it, so the closure runs
+    /// again. The second run's stale read then meets the closure's own locks.
     private func makePlainCalls(on key: String, from node: NodeID?, isFirstRun: Bool) async {
-        let start: Duration = cluster.now
-        if !isFirstRun {
-            await read(key, on: node)
-            if random.chance(500) { await scan(on: node) }
-            counts.count("plain calls in repeated runs")
-        }
-        if isFirstRun || random.chance(500) {
-            await run(
+        guard !isFirstRun else {
+            return await runAsRival(
                 [program.write(key)] + (random.chance(300) ? program.transfer() : []), on: node)
         }
+        let start: Duration = cluster.now
+        do {
+            _ = try await keyspace.on(node).read(
+                program.query(key), .bounded(.milliseconds(100)), timeout: timeout)
+        } catch { check(error, of: "a stale read of \(key)") }
+        counts.count("plain calls in repeated runs")
         // Cleaners abort an attempt whose locks are this old, which ends any wait for them.
         if phase == .alone, cluster.now - start > Duration(LockLine.leastLockAge) * 0.8 {
             report("a closure waits \(cluster.now - start) for its own lock on \(key)")
@@ -152,6 +152,11 @@ final class ClosureClients<Machine: ScriptedMachine>: @unchecked Sendable {
                 .call(commands), from: start, .answered(.replies(replies), at: clock.tick()))
             cluster.simulation.note("commands from \(start): \(commands): \(replies)")
         } catch { _ = fail("\(commands)", commands, from: start, with: error, allowing: []) }
+    }
+
+    /// Like `run`, for a closure, which can't make such a call itself.
+    func runAsRival(_ commands: [Script], on node: NodeID?) async {
+        await Environment.spawn { [self] in await run(commands, on: node) }.value
     }
 
     /// Records how commands have failed. A `Script.Failure` tells which command it is from, so the dictionary

@@ -133,7 +133,7 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
                 transaction, seen in
                 guard try await mayWrite(transaction) else { return [] }
                 if isFirstRun, clients.random.chance(700) {
-                    await clients.run([clients.program.write(attempt)], on: node)
+                    await clients.runAsRival([clients.program.write(attempt)], on: node)
                 } else {
                     await sleep(upTo: 200)
                 }
