@@ -1,12 +1,10 @@
-import Synchronization
-
 /// How a node serves the Raft groups of one keyspace: the part that depends on the type of their
 /// state machine. It finds a command's keys, runs queries, and exposes the locks of transactions.
 ///
 /// `GroupService` and `TransactionSweeper` see machines only as type-erased `MachineBox`es, and
 /// call this class for the rest. The subclasses below know the type.
 ///
-/// `@unchecked Sendable`: nothing in it changes but an atomic flag.
+/// `@unchecked Sendable`: nothing in it changes.
 package class HostedKeyspace: @unchecked Sendable {
     /// Passes a box's machine to a closure, if the machine holds locks or decisions of
     /// transactions.
@@ -26,8 +24,6 @@ package class HostedKeyspace: @unchecked Sendable {
     /// Nil if the machine has no transactions. Looked up once, because each sweep needs it for each
     /// group.
     private let visit: Visit?
-    /// Whether this node has found a `KeyUse` in the keyspace.
-    let hasKeyUse: Atomic<Bool> = Atomic(false)
 
     init<Boxed: StateMachine & Sendable>(
         _ table: KeyspaceTable, adapterIndex: Int, of _: Boxed.Type, transactionPrefix: [UInt8],
@@ -254,7 +250,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         }
         @Sendable func answer() -> EncodedAnswer {
             switch wrapper.answer(Wrapper.Query(own), at: now) {
-            case .own(let answer), .unlinked(let answer, _), .reported(let answer, _, _):
+            case .own(let answer), .reported(let answer, _):
                 Self.deliver(answer, to: nil)
             case .locked, .overtaken: .failed(.disturbedReport)
             case .refused(let reason): .failed(KraftError(.badRequest, reason))
@@ -278,16 +274,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         // waits.
         return {
             guard typed?.isAwaited != false else { return .bytes([]) }
-            if case .reported(let own, let report, let binding?) = answer {
-                _ = keyRules.link(binding, for: call)
-                return finish(.reported(own, report, nil), call, typed, keyRules)
-            }
-            guard case .unlinked(let own, let binding) = answer else {
-                return finish(answer, call, typed, keyRules)
-            }
-            // Waiting for the link would run the slow query once more.
-            _ = keyRules.link(binding, for: call)
-            return deliver(own, to: typed)
+            return finish(answer, call, typed, keyRules)
         }
     }
 
@@ -297,13 +284,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
     ) -> EncodedAnswer {
         switch answer {
         case .own(let own): return deliver(own, to: typed)
-        case .unlinked(let own, let binding):
-            let waits: Bool = keyRules.link(binding, for: call)
-            return waits ? .locked(upTo: call.attempt.lastLock) : deliver(own, to: typed)
-        case .reported(let own, var report, let binding):
-            if let binding, keyRules.link(binding, for: call) {
-                return .locked(upTo: call.attempt.lastLock)
-            }
+        case .reported(let own, var report):
             let encoded: EncodedAnswer = deliver(own, to: nil)
             guard case .bytes(let bytes) = encoded else { return encoded }
             report.time = call.attempt.answerTime

@@ -1,7 +1,6 @@
-/// Proposes a `KeyRuleEntry` when a call has found something that all replicas must know: keys that belong
-/// together, or keys for which it waits. Loop-confined.
+/// Proposes a `KeyRuleEntry` when a call waits for keys, which all replicas must know. Loop-confined.
 ///
-/// An entry that is lost costs time, or lets a split through after which the query is refused.
+/// An entry that is lost costs only time.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class KeyRuleProposer: @unchecked Sendable {
@@ -11,16 +10,14 @@ final class KeyRuleProposer: @unchecked Sendable {
         var proposed: Instant
     }
 
-    /// How long an entry may take. Only then is a link that has failed proposed again.
+    /// How long an entry may take.
     private static let timeout = Nanoseconds.seconds(1)
-    /// How long a query waits for its link, and the least time between its reservations.
+    /// The least time between a query's reservations.
     private static let pause = Nanoseconds.milliseconds(200)
-    /// The most links and the most reservations under way.
+    /// The most reservations under way.
     private static let countLimit: Int = 4_096
 
     private unowned let service: GroupService
-    /// When each group's link was proposed.
-    private var links: [GroupName: Instant] = [:]
     /// Each reservation keeps its call alive, so that no other call gets the same address.
     /// Unchecked: accesses can't overlap, and each read makes one.
     @exclusivity(unchecked) private var reservations: [ObjectIdentifier: Reservation] = [:]
@@ -33,23 +30,6 @@ final class KeyRuleProposer: @unchecked Sendable {
     func ownedKeys(for call: GroupCall) -> KeyPart? {
         guard !call.attempt.isForAllGroups, let group = call.attempt.contact else { return nil }
         return host.inspect { $0.queriedKeys(of: GroupSlot(rawValue: group.slot)) }
-    }
-
-    /// Has the group keep a query's keys together. Returns whether the query should wait for that, so
-    /// that a split which follows its answer knows of the link.
-    func link(_ binding: KeyBinding, for call: GroupCall) -> Bool {
-        guard let group = call.group else { return false }
-        let now: Instant = host.now
-        if links[group] == nil, links.count < Self.countLimit {
-            links[group] = now
-            let forget: () -> Void = { [self] in if links[group] == now { links[group] = nil } }
-            host.after(milliseconds: Duration(Self.timeout).wholeMilliseconds, forget)
-            propose(.link(binding), for: call.attempt, onSuccess: forget)
-        }
-        guard call.attempt.consistency == .linearizable, let since = links[group] else {
-            return false
-        }
-        return now < since + Self.pause && now + Self.timeout < call.attempt.deadline
     }
 
     /// Keeps further transactions from locking the keys of a query that they have overtaken.
@@ -100,10 +80,8 @@ final class KeyRuleProposer: @unchecked Sendable {
         propose(.release(id: ended.id), for: call.attempt)
     }
 
-    func propose(
-        _ entry: KeyRuleEntry, for attempt: Attempt, onSuccess: @escaping () -> Void = {}
-    ) {
-        let call = ClosureCall { if case .success = $0 { onSuccess() } }
+    func propose(_ entry: KeyRuleEntry, for attempt: Attempt) {
+        let call = ClosureCall { _ in }
         call.attempt.contact = attempt.contact
         call.attempt.epoch = attempt.epoch
         call.attempt.payload = entry.entry

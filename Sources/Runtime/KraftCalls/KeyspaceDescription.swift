@@ -117,9 +117,9 @@ extension KeyspaceTable {
     ///
     /// A node reports its declaration before it asks the others. So of two nodes, at least one hears of the other.
     package func checkRivals(among reports: [KeyspaceReport]) throws(KraftError) {
-        guard reports.allSatisfy({ $0.description == nil }),
+        guard reports.allSatisfy({ $0.description == nil && $0.isUndescribed != true }),
             let rival = reports.compactMap(\.programDeclaration).first(where: {
-                $0 != partitionKey.code
+                $0 != partitionKey.code && $0 != declaration.code
             })
         else { return }
         throw KraftError(

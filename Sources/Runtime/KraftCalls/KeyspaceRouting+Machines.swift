@@ -14,6 +14,7 @@ extension KeyspaceRouting {
         }
         var routing: KeyspaceRouting = self
         routing.partitionKey = traits.partitionKey
-        return routing
+        // This declaration places no key, so the keyspace is created like one without any.
+        return traits.partitionKey.isWholeKeyspace ? routing.declaringInPlace : routing
     }
 }

@@ -92,11 +92,12 @@ final class LockGate {
         guard var keys, sizeBytes < LockGate.sizeLimitBytes else { return service.propose(call) }
         var readKeys: [KeyBytes] = readKeys
         // A command may use any key of its partition, and only running it shows which.
-        if let partitionKey = service.keyspace(of: contact)?.table.partitionKey,
+        if let partitionKey = service.keyspace(of: contact)?.table.declaration,
             partitionKey.isDeclared
         {
             func partition(of key: KeyBytes) -> KeyBytes {
-                KeyBytes(partitionKey.partition(of: key.bytes).key) ?? key
+                // The whole keyspace has an empty partition key, which is no key.
+                KeyBytes(partitionKey.partition(of: key.bytes).key) ?? KeyBytes([0]) ?? key
             }
             keys = Transaction.distinct(keys.map(partition))
             readKeys = readKeys.map(partition)

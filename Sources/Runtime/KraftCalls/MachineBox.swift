@@ -54,13 +54,7 @@ package class MachineBox: @unchecked Sendable {
     /// What the machine can do. Any thread may ask.
     package final let traits: MachineTraits
 
-    /// Nil unless `traits.reportsKeyUse`. Any thread may use it.
-    final let keyUseNotes: KeyUseNotes?
-
-    init(traits: MachineTraits) {
-        self.traits = traits
-        keyUseNotes = traits.reportsKeyUse ? KeyUseNotes() : nil
-    }
+    init(traits: MachineTraits) { self.traits = traits }
 
     /// Applies committed entries. Returns the machine's next deadline.
     package func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
@@ -77,8 +71,6 @@ package class MachineBox: @unchecked Sendable {
     /// Nil unless the machine is a `RelationalStateMachine`.
     package var tables: (any RelationalStateMachine)? { preconditionFailure("abstract") }
     package var migrating: (any MigratingState)? { preconditionFailure("abstract") }
-    /// What the machine's calls have used together.
-    package final var links: KeyLinks? { audited?.links }
     package var audited: (any AuditedState)? { preconditionFailure("abstract") }
     package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
     package var commandCheck: CommandCheck { preconditionFailure("abstract") }
@@ -178,16 +170,6 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     package init(_ machine: S) {
         self.machine = machine
         super.init(traits: S.traits)
-        observeKeyUse()
-    }
-
-    /// Must follow each change of the whole machine, which brings another box's observer along.
-    private func observeKeyUse() {
-        guard let notes = keyUseNotes, let type = traits.audited else { return }
-        func observe<State: AuditedState>(_ type: State.Type) {
-            machine.recast(as: type) { $0.reportKeyUse { notes.add($0) } }
-        }
-        observe(type)
     }
 
     /// Passes the machine on without a copy, which would retain and release everything that it
@@ -225,7 +207,13 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
     }
 
     package override func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
-        changing(at: work.lastTime) { machine.apply(work, replies: &replies) }
+        func follow<State: AuditedState>(_ type: State.Type) {
+            machine.recast(as: type) { $0.follow(work.audited?.ownership) }
+        }
+        changing(at: work.lastTime) {
+            if let type = traits.audited { follow(type) }
+            machine.apply(work, replies: &replies)
+        }
         return nextDeadline
     }
     package override var tables: (any RelationalStateMachine)? { machine.tables }
@@ -318,8 +306,7 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         machine.middleOfPart(part)
     }
     package override func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
-        let borders: [[UInt8]] = machine.bordersInPart(part, every: byteCount)
-        return links?.borders(near: borders, in: part) ?? borders
+        machine.bordersInPart(part, every: byteCount)
     }
     package override func measure() -> StateSize? { machine.sizeOfState }
     package override func open(in folder: String) throws -> DiskCheckpoint? {
@@ -337,7 +324,6 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
         guard let other = other as? TypedMachineBox<S> else { return false }
         closeView()
         machine = other.machine
-        observeKeyUse()
         return true
     }
 }

@@ -6,8 +6,4 @@ package protocol SweepDelegate: Sendable {
     func foundStuckLock(on key: KeyBytes, in group: GroupName, waitingFor keyspace: String)
     func foundRefusedAdvance(in group: GroupName, because reason: String)
     func foundUnreadableRecord(_ key: [UInt8], in group: GroupName)
-    /// Unlike the others, this is told only once for a call, and also by followers.
-    ///
-    /// - Parameter isFirst: Whether this node has found none in the keyspace yet.
-    func found(_ use: KeyUse, in keyspace: String, isFirst: Bool)
 }

@@ -72,9 +72,7 @@ final class TransactionSweeper: @unchecked Sendable {
         let isFullScan = sweepCount.isMultiple(of: TransactionSweeper.fullScanPeriod)
         for (index, isUnswept) in host.isUnswept.enumerated() where isUnswept || isFullScan {
             let slot = GroupSlot(rawValue: index)
-            let replica: OpenReplica? = host.openReplica(at: slot)
-            if let replica { reportKeyUse(of: replica, at: index) }
-            guard let group = replica, group.leader == node else {
+            guard let group = host.openReplica(at: slot), group.leader == node else {
                 host.isUnswept[index] = false
                 continue
             }
@@ -100,17 +98,6 @@ final class TransactionSweeper: @unchecked Sendable {
                 if let scan { handle(scan, name, keyspace.table) }
             }
         }
-    }
-
-    /// Passes on what the replica's calls have noted. Their next note has the replica swept again.
-    private func reportKeyUse(of replica: OpenReplica, at index: Int) {
-        let use: KeyUse? = replica.box.keyUseNotes?.take { [weak self] in
-            guard let self else { return }
-            _ = host.execute { if self.host.acceptsRequests { self.host.isUnswept[index] = true } }
-        }
-        guard let use, let keyspace = keyspaces.host(of: replica.name, replica.box) else { return }
-        let isFirst: Bool = !keyspace.hasKeyUse.exchange(true, ordering: .relaxed)
-        delegate?.found(use, in: keyspace.table.name, isFirst: isFirst)
     }
 
     /// - Parameter start: A random number, so that no leftover is always beyond the limit.

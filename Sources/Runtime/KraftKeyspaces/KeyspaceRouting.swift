@@ -26,8 +26,17 @@ public struct KeyspaceRouting: Hashable, Sendable {
     private static let pointLimit: Int = 16_384
 
     private let form: Form
-    /// What the keyspace's machine declares.
+    /// What the keyspace was created with. Descriptions and the directory record it.
     package var partitionKey: PartitionKey = .undeclared
+    /// What the keyspace's machine declares, if the keyspace was created without. Only its groups record that.
+    package private(set) var partitionKeyInPlace: PartitionKey = .undeclared
+
+    /// This routing, for a keyspace that was created without its partition key.
+    package var declaringInPlace: KeyspaceRouting {
+        var routing: KeyspaceRouting = self
+        (routing.partitionKey, routing.partitionKeyInPlace) = (.undeclared, partitionKey)
+        return routing
+    }
 
     private init(form: Form) { self.form = form }
 
@@ -187,7 +196,17 @@ public struct KeyspaceRouting: Hashable, Sendable {
 
     // MARK: For clients
 
-    /// What a node tells a client about a keyspace that began with this routing and `first`.
+    /// What a node tells a client about a keyspace that began with this routing and `first`. A client needs
+    /// to know only those partition keys that a keyspace can be created with.
+    package func encodedForClient(first: Router) -> [UInt8] {
+        var routing: KeyspaceRouting = self
+        if partitionKeyInPlace.isDeclared, !partitionKeyInPlace.isWholeKeyspace {
+            routing.partitionKey = partitionKeyInPlace
+        }
+        return routing.encoded(first: first)
+    }
+
+    /// The bytes of a keyspace that began with this routing and `first`.
     package func encoded(first: Router) -> [UInt8] {
         let declared: KeyPart.Placement? =
             partitionKey.isDeclared ? .init(slots: 1, hashing: KeyHashing(partitionKey)) : nil

@@ -113,11 +113,33 @@ package final class KeyspaceTable: Sendable {
         firstParts == other.firstParts && partitionKey == other.partitionKey
     }
 
+    /// What the keyspace was created with.
     package var partitionKey: PartitionKey { division?.partitionKey ?? .undeclared }
+    package var isDeclaredInPlace: Bool { division?.partitionKeyInPlace.isDeclared == true }
+    /// What the keyspace's machine declares.
+    package var declaration: PartitionKey {
+        isDeclaredInPlace ? division?.partitionKeyInPlace ?? .undeclared : partitionKey
+    }
+
+    /// The table for a keyspace that was created without this one's partition key. Nil if keys would have to move.
+    package var declaringInPlace: KeyspaceTable? {
+        guard let division, partitionKey.canBeDeclared(inPlaceOn: first.placement ?? .hash) else {
+            return nil
+        }
+        return try? beginning(with: division.declaringInPlace)
+    }
 
     /// A table for the same keyspace and schema, with another first router.
     package func beginning(with routing: KeyspaceRouting) throws(KraftError) -> KeyspaceTable {
-        try KeyspaceTable(
+        var routing: KeyspaceRouting = routing
+        // A stored routing doesn't have what was declared in place.
+        if isDeclaredInPlace, !routing.partitionKey.isDeclared,
+            !routing.partitionKeyInPlace.isDeclared
+        {
+            routing.partitionKey = declaration
+            routing = routing.declaringInPlace
+        }
+        return try KeyspaceTable(
             name, routing: routing, function: first.keyFunction, lockedReply: lockedReply,
             owner: owner)
     }
@@ -326,13 +348,20 @@ package final class KeyspaceTable: Sendable {
     /// Throws `conflict` unless this table has the partition key that the keyspace was created with.
     package func check(_ created: PartitionKey) throws(KraftError) {
         guard created != partitionKey else { return }
-        let origin: String =
-            created.isDeclared ? "with the partition key \(created)" : "without a partition key"
+        let guide: String = "see docs/guides/choosing-keys.md#declaring-a-partition-key-later"
+        guard created.isDeclared else {
+            throw KraftError(
+                .conflict,
+                "the keyspace \(name) was created without a partition key, and this program declares "
+                    + "\(partitionKey), by which its router would place keys elsewhere. Declare "
+                    + "wholeKeyspace, or restore a backup into another keyspace: \(guide)"
+            ).with(reason: .createdUndeclared)
+        }
         throw KraftError(
             .conflict,
-            "the keyspace \(name) was created \(origin), and this program declares \(partitionKey). "
-                + "Start the earlier program, or restore a backup into another keyspace: see "
-                + "docs/guides/choosing-keys.md#declaring-a-partition-key-later")
+            "the keyspace \(name) was created with the partition key \(created), and this program declares "
+                + "\(declaration). Start the earlier program, or restore a backup into another keyspace: \(guide)"
+        )
     }
 
     static func otherFunction(_ name: String, _ group: GroupName?) -> KraftError {

@@ -33,7 +33,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     static var schema: Schema {
         Schema(
             script: Model.schema, keyColumns: Model.keyColumns, migrations: Model.migrations,
-            isPartitioned: Model.partitionKey.isDeclared)
+            isPartitioned: Model.partitionKey.isDeclared && !Model.partitionKey.isWholeKeyspace)
     }
 
     let model: Model
@@ -54,6 +54,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     var isQueryAbandoned: (@Sendable () -> Bool)?
     package var queriedKeys: KeyPart?
     package var scratchFolder: String?
+    /// Set by `execute`. A machine without a keyspace otherwise binds its commands only to a declared partition.
+    private var isTested: Bool = false
     /// See `furtherWrites`.
     var furtherKeys: Set<[UInt8]> = []
 
@@ -80,11 +82,18 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             Self.schema, at: location, step: store?.step ?? 0, cacheSizeBytes: cacheSizeBytes,
             scratchFolder: scratchFolder)
         try made.setKeyCollation(rules.collatesKeys)
-        try made.setNotesReads(notesReads)
+        try made.setNotesReads(notesReads, bindsCommands: bindsCommands)
         return made
     }
 
-    private var notesReads: Bool { Model.partitionKey.isDeclared || footprintAudit != nil }
+    /// What commands are judged by. In a keyspace the log says that, so that old entries replay as they did.
+    private var commandPartitionKey: PartitionKey { ownership?.partitionKey ?? Model.partitionKey }
+    /// Whether each command is kept in its `KeyScope`.
+    private var bindsCommands: Bool {
+        commandPartitionKey.isDeclared || ownership.map { $0.auditLevel >= .positions } ?? isTested
+    }
+    private var notesReads: Bool { bindsCommands || footprintAudit != nil }
+    private var keysWithoutGroup: KeyPart { KeyOwnership(allKeysOf: Self.self).part }
     /// Nil unless the audit judges footprints.
     var footprintAudit: KeyAudit? { rules.recordsFootprints ? audit : nil }
 
@@ -111,13 +120,16 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     ///
     /// - Returns: The model's reply.
     /// - Throws: What the model throws, or `badRequest` if the command's SQL isn't bound to its partition.
+    ///   Without a partition key, it must be bound to its own key, or to keys with the same `{tag}`.
     public func execute(
         _ command: Command, at context: ApplyContext = ApplyContext(index: LogIndex(1))
     ) throws -> Reply {
+        isTested = true
+        try latching { try store?.setNotesReads(notesReads, bindsCommands: bindsCommands) }
         let result: Result<Reply, any Error> = try outcome(of: command, at: context)
-        guard case .failure(KeyAudit.Violation.refused(let reason)) = result,
-            Model.partitionKey.isDeclared
-        else { return try result.get() }
+        guard case .failure(KeyAudit.Violation.refused(let reason)) = result, bindsCommands else {
+            return try result.get()
+        }
         throw KraftError(.badRequest, reason)
     }
 
@@ -130,13 +142,13 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// The keys whose rows may be written; nil if that isn't checked.
     var enforcedPart: KeyPart? { ownership?.isEnforced == true ? ownership?.part : nil }
 
-    /// Like `enforcedPart`, for commands. A partition key needs the triggers also outside a keyspace.
+    /// Like `enforcedPart`, for commands. A binding needs the triggers also outside a keyspace.
     var writablePart: KeyPart? {
-        enforcedPart ?? (Model.partitionKey.isDeclared ? KeyPart(allOf: .key) : nil)
+        enforcedPart ?? (bindsCommands ? KeyPart(allOf: .key) : nil)
     }
 
     /// Whether a command that is audited may write all keys of its partition.
-    var auditsPartitions: Bool { footprintAudit != nil && Model.partitionKey.isDeclared }
+    var auditsPartitions: Bool { footprintAudit != nil && commandPartitionKey.isDeclared }
 
     /// Runs a command on the rows of its key, wherever they are. See `Store.command`.
     ///
@@ -147,8 +159,12 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     ) throws -> Result<Reply, any Error> {
         let key: [UInt8] = Self.key(of: command)
         let binding: PartitionBinding? =
-            isRedo
-            ? nil : PartitionBinding(key: key, under: Model.partitionKey, collectsWrites: isAttempt)
+            isRedo || !bindsCommands
+            ? nil
+            : PartitionBinding(
+                KeyScope(
+                    of: key, under: commandPartitionKey, in: ownership?.part ?? keysWithoutGroup),
+                collectsWrites: isAttempt && commandPartitionKey.isDeclared)
         defer { if let written = binding?.furtherWrites { furtherKeys.formUnion(written) } }
         audit?.begin(key)
         return try withStore { store in
@@ -187,7 +203,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     private func reply(to command: Command, at context: ApplyContext) -> Reply? {
         switch try? outcome(of: command, at: context) {
         case .success(let reply): reply
-        case .failure(is KeyAudit.Violation) where Model.partitionKey.isDeclared: nil
+        case .failure(is KeyAudit.Violation) where bindsCommands: nil
         case .failure(let error): model.reply(to: command, refusedWith: error)
         case nil: nil
         }
@@ -228,25 +244,25 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// Answers one query as `Keyspace.read` would, for tests of a model without a cluster.
     /// A query with a key is refused unless its SQL is bound to that key's partition.
     public func answer(_ query: Query) -> Answer {
-        answer(
-            query, isBound: FootprintRecorder.current.map { $0.pointee.partition != nil } ?? true)
+        answer(query, in: FootprintRecorder.current == nil ? keysWithoutGroup : queriedKeys)
     }
 
     /// Answers a query for a node. `readAll`, a report and a read of a `Group` see the whole group,
     /// even if their query has a key.
     public func answer(_ query: Query, at now: GroupTime) -> Answer {
-        answer(query, isBound: FootprintRecorder.current?.pointee.partition != nil)
+        answer(query, in: FootprintRecorder.current == nil ? nil : queriedKeys)
     }
 
-    private func answer(_ query: Query, isBound: Bool) -> Answer {
-        let binding: PartitionBinding? =
-            isBound && Model.partitionKey.isDeclared
-            ? Self.key(of: query).flatMap { PartitionBinding(key: $0, under: Model.partitionKey) }
-            : nil
+    /// - Parameter owned: The group's keys; nil if the query sees them all.
+    private func answer(_ query: Query, in owned: KeyPart?) -> Answer {
+        var binding: PartitionBinding?
+        if let owned, let key = Self.key(of: query) {
+            binding = PartitionBinding(KeyScope(of: key, under: Model.partitionKey, in: owned))
+        }
         do {
             let result = try withStore { store -> Result<Model.Answer, any Error> in
                 func answer(_ rows: Store) throws -> Result<Model.Answer, any Error> {
-                    rows.connection.narrowingKeys = queriedKeys
+                    rows.connection.narrowingKeys = nil
                     return try rows.run(as: .query) { db in
                         try db.connection.interrupting(when: isQueryAbandoned) {
                             try store.refusingHiddenRows(for: Self.key(of: query)) {
@@ -436,7 +452,7 @@ extension SQLiteMachine {
         audit = ownership.flatMap { $0.auditLevel > .off ? KeyAudit($0) : nil }
         try? latching {
             try store?.setKeyCollation(rules.collatesKeys)
-            try store?.setNotesReads(notesReads)
+            try store?.setNotesReads(notesReads, bindsCommands: bindsCommands)
         }
     }
 

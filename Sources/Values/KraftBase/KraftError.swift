@@ -89,6 +89,8 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let closed = Reason(rawValue: "closed")
         /// The node waits for its cluster to be founded.
         package static let unfounded = Reason(rawValue: "unfounded")
+        /// The keyspace was created without the partition key that the program declares.
+        package static let createdUndeclared = Reason(rawValue: "createdUndeclared")
         /// A group with this name exists.
         package static let groupExists = Reason(rawValue: "groupExists")
         /// The directory has confirmed that the keyspace doesn't exist, so no other node has it.

@@ -8,7 +8,8 @@ import KraftRouting
 /// write a keyed machine.
 public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
     /// Which keys belong together, so that one call may use them all. Only a `RecordStateMachine` and a
-    /// `SQLiteModel` can declare this. By default nothing is declared: see docs/undeclared-keys.md.
+    /// `SQLiteModel` can declare this. By default, a call may use only its own key.
+    /// See docs/guides/choosing-keys.md.
     static var partitionKey: PartitionKey { get }
 
     /// Whether the reply means that the command was refused. A transaction with a refused command
@@ -23,7 +24,8 @@ public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
     /// Applies a command of a transaction to a machine that has only the transaction's records.
     ///
     /// - Returns: The reply, or nil if the command used any record other than that of its own key.
-    ///   Nil fails the transaction. The default calls `apply` and detects no such use.
+    ///   Nil fails the transaction. The default calls `apply`. A transaction whose commands
+    ///   leave the state of a further key behind fails too.
     mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
 
     /// Turns a query into a long poll: returns how long the query should wait for the state to

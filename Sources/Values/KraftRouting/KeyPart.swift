@@ -133,7 +133,7 @@ public struct KeyPart: Hashable, Sendable {
     /// The same set, in which all keys of a partition have one position.
     package func with(partitionKey: PartitionKey) -> KeyPart {
         var part = self
-        if placement == .key { part.partitionKey = partitionKey }
+        if placement == .key, !partitionKey.isWholeKeyspace { part.partitionKey = partitionKey }
         return part
     }
 

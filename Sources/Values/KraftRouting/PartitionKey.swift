@@ -8,7 +8,8 @@
 /// let partitionKey = PartitionKey.components(1, separator: "/")
 /// ```
 ///
-/// The declaration is fixed when the keyspace is created. See docs/guides/choosing-keys.md.
+/// A keyspace without a declaration can be given one later. A declaration never changes.
+/// See docs/guides/choosing-keys.md.
 public struct PartitionKey: Hashable, Sendable {
     /// The declaration as it is stored, in `codeWidth` bits. The lowest byte has the number of components.
     /// The separator's bytes follow, and a set bit ends them. It is 0 if nothing is declared.
@@ -23,6 +24,7 @@ public struct PartitionKey: Hashable, Sendable {
     /// Nil unless this is the code of a valid declaration.
     package init?(code: UInt64) {
         self.init(unchecked: code)
+        guard !isWholeKeyspace else { return }
         let hasSeparator: Bool = separatorSizeBytes > 0
         guard code >> PartitionKey.codeWidth == 0, code >> (8 + 8 * separatorSizeBytes) == 1,
             hasSeparator == (componentCount > 0)
@@ -31,6 +33,10 @@ public struct PartitionKey: Hashable, Sendable {
 
     /// Each key is a partition by itself.
     public static var wholeKey: PartitionKey { PartitionKey(unchecked: 1 << 8) }
+
+    /// All keys are one partition, so a call may use any of them. The keyspace needs to have one group,
+    /// and that is never split.
+    public static var wholeKeyspace: PartitionKey { PartitionKey(unchecked: 1 << 8 | 2) }
 
     /// The partition key is a key's beginning, up to and with its `count`th separator. A key with fewer
     /// separators is a partition by itself, so `acme` isn't in the partition `acme/`.
@@ -54,6 +60,12 @@ public struct PartitionKey: Hashable, Sendable {
     private static var invalid: PartitionKey { PartitionKey(unchecked: 1 << 8 | 1) }
 
     package var isDeclared: Bool { code != 0 }
+    package var isWholeKeyspace: Bool { self == .wholeKeyspace }
+
+    /// Whether a keyspace that was created without a declaration can have this one, with its keys where they are.
+    package func canBeDeclared(inPlaceOn placement: KeyPart.Placement) -> Bool {
+        isWholeKeyspace || isDeclared && placement == .key
+    }
 
     /// Why no keyspace can have this declaration; nil if one can.
     package var fault: String? {
@@ -78,7 +90,7 @@ public struct PartitionKey: Hashable, Sendable {
     @inline(__always)
     package func prefixLength(of key: UnsafeRawBufferPointer) -> Int? {
         let size: Int = separatorSizeBytes
-        guard size > 0 else { return nil }
+        guard size > 0 else { return isWholeKeyspace ? 0 : nil }
         let first: UInt8 = separatorByte(0)
         var missing: Int = componentCount
         var index: Int = 0
@@ -115,33 +127,71 @@ public struct PartitionKey: Hashable, Sendable {
     /// Why no group may own exactly these keys; nil unless one of their borders lies inside a partition.
     package func rejection(to part: KeyPart) -> String? {
         guard separatorSizeBytes > 0, part.placement == .key else { return nil }
-        for border in part.borders {
-            let partition: KeyPartition = partition(of: border)
-            guard partition.key != border else { continue }
-            return
-                "the border \(KeyOrder.describe(border)) lies inside the partition \(partition), "
-                + "which is never divided: put the border at \(partition)"
+        return part.borders.first(where: isInsidePartition).map(rejection)
+    }
+
+    /// Why a group must not give these of its keys away; nil unless that divides a partition which is whole.
+    /// A declaration in place may have found a partition divided, and moves must be able to join it.
+    package func rejection(toTaking part: KeyPart, from owned: KeyPart) -> String? {
+        if isWholeKeyspace {
+            guard owned.hasAllKeys, part != owned else { return nil }
+            return "the keyspace is one partition, which is never divided"
         }
-        return nil
+        guard separatorSizeBytes > 0, part.placement == .key else { return nil }
+        return part.borders.first { isInsidePartition($0) && isWhole(partition(of: $0), in: owned) }
+            .map(rejection)
+    }
+
+    private func rejection(toBorder border: [UInt8]) -> String {
+        let partition: KeyPartition = partition(of: border)
+        return "the border \(KeyOrder.describe(border)) lies inside the partition \(partition), "
+            + "which is never divided: put the border at \(partition)"
+    }
+
+    private func isInsidePartition(_ border: [UInt8]) -> Bool {
+        border.withUnsafeBytes { prefixLength(of: $0) ?? $0.count } < border.count
+    }
+
+    /// Whether a group with these keys may have only a part of some partition.
+    package func isDivided(by owned: KeyPart) -> Bool {
+        guard isDeclared, self != .wholeKey, owned.placement.partitionKey != self else {
+            return false
+        }
+        guard owned.placement == .key, !isWholeKeyspace else { return !owned.hasAllKeys }
+        return owned.borders.contains(where: isInsidePartition)
+    }
+
+    /// Whether no border of a group with these keys lies inside the partition.
+    package func isWhole(_ partition: KeyPartition, in owned: KeyPart) -> Bool {
+        guard partition.isPrefix, isDivided(by: owned) else { return true }
+        return owned.placement == .key && !isWholeKeyspace
+            && !owned.borders.contains { $0 != partition.key && partition.contains($0) }
     }
 
     /// The borders between partitions that are at or just before these ascending positions of a part.
     package func borders(near positions: [[UInt8]], in part: KeyPart) -> [[UInt8]] {
+        guard !isWholeKeyspace else { return part.hasAllKeys ? [] : positions }
         guard isDeclared, part.placement == .key else { return positions }
         var borders: [[UInt8]] = []
         for position in positions {
             let border: [UInt8] = partition(of: position).key
-            if border != borders.last ?? part.borders.first { borders.append(border) }
+            if border != borders.last ?? part.borders.first, part.contains(position: border) {
+                borders.append(border)
+            }
         }
         return borders
     }
+}
+
+extension KeyPart {
+    fileprivate var hasAllKeys: Bool { borders.count == 1 && self == KeyPart(allOf: placement) }
 }
 
 extension PartitionKey: CustomStringConvertible {
     /// The declaration as a program spells it, or `none`.
     public var description: String {
         guard isDeclared else { return "none" }
-        guard componentCount > 0 else { return "wholeKey" }
+        guard separatorSizeBytes > 0 else { return isWholeKeyspace ? "wholeKeyspace" : "wholeKey" }
         let bytes: [UInt8] = (0..<separatorSizeBytes).map(separatorByte)
         let separator = String(decoding: bytes, as: UTF8.self)
         return "components(\(componentCount), separator: \(separator.debugDescription))"
@@ -164,7 +214,10 @@ package struct KeyPartition: Hashable, Sendable, CustomStringConvertible {
 
     /// The partition key in quotes.
     package var description: String {
-        String(validating: key, as: UTF8.self).map { String($0.prefix(100)).debugDescription }
+        guard !key.isEmpty || !isPrefix else { return "of all keys" }
+        return String(validating: key, as: UTF8.self).map {
+            String($0.prefix(100)).debugDescription
+        }
             ?? KeyOrder.describe(key)
     }
 }

@@ -33,7 +33,7 @@ extension DirectoryRound {
         if node.scope?.samplesLoad == true { await sampleBusyReplicas(among: node.groups) }
         await nameHotPartitions()
         let candidates = kraft.agent.state.withLock { $0.nodeAgent.splitCandidates(in: node) }
-        for name in kraft.control.links.review(candidates, on: kraft) {
+        for name in kraft.control.borders.review(candidates, on: kraft) {
             node.sizes[name]?.hasBorder = false
         }
 
@@ -106,9 +106,8 @@ extension AdapterControl {
             counts.writes = host.inspect { $0.writesApplied(in: slot) }
             (counts.reads, counts.sampled, counts.hottest) = box.existingMeter?.counts ?? (0, 0, 0)
             seen.counts[group.name] = counts
-            if box.traits.partitionKey.isDeclared {
-                seen.partitionKeys[group.name] = box.traits.partitionKey
-            }
+            let created: PartitionKey = host.inspect { $0.firstPartitionKey(of: slot) }
+            if created.isDeclared { seen.partitionKeys[group.name] = created }
             guard group.role == .leader, let size = stateSize(of: slot) else { continue }
             seen.sizes[group.name] = .init(
                 keyCount: size.keyCount, byteCount: size.byteCount,

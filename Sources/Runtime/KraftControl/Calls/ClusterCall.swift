@@ -61,6 +61,7 @@ enum ClusterCall: Codable, BinaryCodable {
     /// Asks for the group's first key in an interval. Only for keyspaces with a partition key.
     case firstKey(Coded<KeyInterval>, group: String)
     /// Fails if giving these keys away could part keys that one call has used.
+    /// Only nodes of the last release ask this.
     case checkLinks(Coded<KeyPart>, group: String)
 
     // For the node that the plan's id leads to.
@@ -411,8 +412,9 @@ extension KraftCluster {
                 prefix, at: Route(group: try name(group), epoch: Epoch(epoch)))
         case .firstKey(let interval, let group):
             return try await groups.firstKey(in: try interval.get(), of: try name(group))
-        case .checkLinks(let part, let group):
-            try await groups.checkLinks(parting: try part.get(), of: try name(group))
+        case .checkLinks(_, let group):
+            try await groups.kraft.checkLinks(
+                of: try name(group), timeout: groups.deadline.timeLeft)
         case .reusedNames(let names, let adapter):
             return await kraft.reusedNames(among: names, adapter: adapter)
         case .removal(let group, let id):

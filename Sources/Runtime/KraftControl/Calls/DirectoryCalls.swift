@@ -117,27 +117,7 @@ struct DirectoryCalls {
         let goal = try KraftError.unlessRefused { () throws(Refusal) in
             try directory.creation(of: name, in: keyspace, part: part, replicas: replicas)
         }
-        if let part { try await checkLinks(parting: part, in: keyspace, directory.table) }
         return try await begin(goal)
-    }
-
-    /// Throws `conflict` if an owner of these keys would refuse each step of a plan that takes them away. An owner
-    /// that doesn't answer keeps no plan from beginning.
-    private func checkLinks(parting part: KeyPart, in keyspace: GroupName, _ table: DirectoryTable)
-        async throws(KraftError)
-    {
-        guard keyspace != .defaultKeyspace,
-            table.keyspace(keyspace)?.partitionKey.isDeclared == false
-        else { return }
-        let end: ContinuousClock.Instant = deadline - deadline.timeLeft / 2
-        for owner in table.claims(of: keyspace) where !owner.part.isDisjoint(with: part) {
-            let call = ClusterCall.checkLinks(Coded(part), group: owner.group.string)
-            do throws(KraftError) {
-                _ = try await cluster.attempt(call, .holder(owner.group), end) as Bool
-            } catch {
-                if error.code == .conflict { throw error }
-            }
-        }
     }
 
     /// Begins a plan that deletes a group. In the mode `trial`, only checks the deletion and

@@ -53,7 +53,7 @@ final class RareRequests: Sendable {
                 return .done(try await host.dormancy?.answer(on: kraft, host.table) ?? [])
             case .division:
                 try await kraft.begin(host.table.name, until: Environment.now + timeout * 3 / 4)
-                return .done(division.encoded(first: host.table.first))
+                return .done(division.encodedForClient(first: host.table.first))
             case .backup(let step):
                 return await kraft.answer(backup: step, of: host, timeout: timeout)
             case .track:

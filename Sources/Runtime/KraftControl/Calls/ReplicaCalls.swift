@@ -53,13 +53,6 @@ struct ReplicaCalls {
         return try await kraft.adapter(of: name).withMachine(of: name) { $0.firstKey(in: interval) }
     }
 
-    func checkLinks(parting part: KeyPart, of name: GroupName) async throws(KraftError) {
-        let owned: KeyPart = try await claim(of: name).part
-        guard owned.placement == part.placement else { return }
-        try await kraft.checkLinks(
-            parting: owned.intersection(part), of: name, timeout: deadline.timeLeft)
-    }
-
     /// The keys that a group owns. A group that was never split begins to keep track of them now.
     private func claim(of name: GroupName) async throws(KraftError) -> Claim {
         try await catchUp(name)
@@ -110,7 +103,7 @@ struct ReplicaCalls {
                 let reason = "name: a forced split can't reuse the name of a removed group"
                 throw KraftError(.conflict, reason, group: parent)
             }
-            try await kraft.checkLinks(parting: part, of: parent, timeout: deadline.timeLeft)
+            try await kraft.checkLinks(of: parent, timeout: deadline.timeLeft)
             let goal = Goal.split(parent, at: part.borders[0], into: child)
             let begun: ClusterPlan.Begun = try await cluster.call(
                 .begin(Coded(goal)), .directory, deadline)

@@ -73,7 +73,6 @@ extension KraftClusterNode {
     func forgetKeyspace(_ name: GroupName) async {
         // In this order, an opening that runs meanwhile finds its table closed or loses its placement.
         keyspaces.remove(named: name.string)
-        host.control.alerts.withdraw(.noPartitionKey, of: name)
         agent.state.withLock { $0.placed[name] = nil }
         let hadNote: Bool = host.control.soleVoters.forget(name)
         await host.store(nil, of: name)

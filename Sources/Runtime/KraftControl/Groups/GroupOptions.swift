@@ -23,6 +23,8 @@ public struct GroupOptions: Sendable {
     public var acceptsLoss: Bool = false
     /// For a group of a keyspace: returns the keys that the group owns before they first change.
     var firstPart: (@Sendable (GroupName) -> KeyPart?)?
+    /// For a group of a keyspace: see `Engine.declareInPlace`.
+    var isDeclaredInPlace: Bool = false
 
     /// Creates the options of a group.
     ///
@@ -33,13 +35,15 @@ public struct GroupOptions: Sendable {
     /// Passes the options to a group that was just opened.
     package func apply(to slot: GroupSlot, in engine: inout Engine) {
         engine.setFirstPart(slot, firstPart?(engine.name(of: slot)))
+        if isDeclaredInPlace { engine.declareInPlace(slot) }
         engine.setPriority(slot, priority)
         engine.setSnapshotPolicy(slot, snapshots)
     }
 
-    func with(firstPart: @escaping @Sendable (GroupName) -> KeyPart?) -> GroupOptions {
+    func with(keysOf table: KeyspaceTable) -> GroupOptions {
         var options = self
-        options.firstPart = firstPart
+        options.firstPart = { table.firstPart(of: $0) }
+        options.isDeclaredInPlace = table.isDeclaredInPlace
         return options
     }
 }

@@ -63,7 +63,7 @@ package final class NodeControl: Sendable {
     let missingReports = Mutex<(count: Int, end: ContinuousClock.Instant)?>(nil)
     /// The warnings about unprotected ports that a server has opened on this node.
     package let serverExposures = Mutex<[String]>([])
-    let links = LinkWatch()
+    let borders = BorderWatch()
     let unreachable = UnreachableGroups()
     let soleVoters = SoleVoterGroups()
     let deletions = LocalDeletions()

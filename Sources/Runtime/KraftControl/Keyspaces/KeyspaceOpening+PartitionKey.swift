@@ -1,9 +1,6 @@
 import KraftDirectory
 
-/// Refuses a program that declares another partition key than the keyspace was created with, before any group is opened.
-///
-/// The directory's table has the declaration. But there may be no directory, and it may be silent or rebuilt. So each
-/// node also stores a declaration before it opens a group, and groups without one are those of an undeclared keyspace.
+/// Compares the program's partition key with the one that the keyspace was created with, before any group is opened.
 extension KeyspaceOpening {
     private var table: KeyspaceTable { origin.table }
 
@@ -14,65 +11,51 @@ extension KeyspaceOpening {
         if let open = kraft.keyspaces.table(named: table.name) {
             return try table.check(open.partitionKey)
         }
-        let isPlaced: Bool = await kraft.cluster.hasDirectory()
-        let holdsGroups: Bool = await kraft.holdsGroups(of: table)
-        // Other openings wait for the directory later, and `learnListedClaims` checks them.
-        if isPlaced, hasBegun, !holdsGroups, table.partitionKey.isDeclared, !request.isMember {
-            try await kraft.agent.awaitFreshTable(until: deadline)
+        let facts: DeclarationFacts = try await gatherDeclarationFacts()
+        if facts.asksPeers, !facts.isPlaced, let own = facts.own {
+            try table.checkRivals(among: [own] + facts.others)
         }
-        let directory: DirectoryTable = kraft.agent.table
-        var created: PartitionKey?
-        if let listed = directory.keyspace(wanted.name), await !kraft.outdatesListing(of: table) {
-            try table.check(listed.partitionKey)
-            // The record of a lost directory may be outdated, and must not replace what this node knows.
-            if directory.isInherited(listed.version), holdsGroups { return }
-            created = listed.partitionKey
-        } else if directory.keyspace(wanted.name) != nil
-            || directory.mayHaveMissedCreation(of: wanted.name)
-        {
-            created = try await describedPartitionKey(isPlaced: isPlaced)
-            if let created { try table.check(created) }
-        }
-        if created != nil || !holdsGroups {
-            await storePartitionKey(keepsRouter: holdsGroups || !isPlaced)
-        }
-    }
-
-    /// The partition key by the descriptions of this node and the others. Nil if they don't know the keyspace.
-    private func describedPartitionKey(isPlaced: Bool) async throws(KraftError) -> PartitionKey? {
-        let own: KeyspaceReport = await kraft.report(on: wanted.name)
-        let stored: PartitionKey? = own.partitionKey(isPlaced: isPlaced)
-        if stored == table.partitionKey { return stored }
-        let isDeclared: Bool = table.partitionKey.isDeclared
-        // In the other cases, `origin` has asked the other nodes, or the directory has missed nothing.
-        guard
-            isDeclared || stored != nil
-                || (isPlaced ? kraft.agent.table.isRebuilt : request.isOnDemand)
-        else {
-            return nil
-        }
-        let peers: [NodeID] = isDeclared ? await kraft.connectedPeers() : await kraft.livingPeers()
-        let reports: [KeyspaceReport] = [own] + (await kraft.reports(on: wanted.name, from: peers))
-        if !isPlaced { try table.checkRivals(among: reports) }
-        // A node may have stored only a declaration, just before another program created the keyspace.
-        let ranked: [KeyspaceReport] = reports.filter { $0.description != nil } + reports
-        if let known = ranked.compactMap({ $0.partitionKey(isPlaced: isPlaced) }).first {
-            return known
-        }
-        // A damaged description proves nothing. The groups halt if their logs have another declaration.
-        let isDamaged: Bool = await kraft.holdsGroups(of: table) && own.isUndescribed == false
-        guard isDeclared, !isDamaged,
-            reports.contains(where: { $0.isUndescribed == true })
-        else { return nil }
-        // A leader may have given these groups to a node that has never opened the keyspace.
-        guard reports.count > (await kraft.peers().count { !$0.hasLeft }) else {
+        switch OpeningPlan.Declaration(facts) {
+        case .created(let partitionKey, let isStored):
+            try table.check(partitionKey)
+            if isStored {
+                await storePartitionKey(keepsRouter: facts.holdsGroups || !facts.isPlaced)
+            }
+        case .unconfirmed:
             throw KraftError(
                 .unavailable,
                 "the keyspace \(table.name) seems to have been created without a partition key, and this program "
-                    + "declares \(table.partitionKey). Only nodes that don't answer could confirm that declaration"
+                    + "declares \(table.partitionKey). Only nodes that don't answer could know of a declaration"
             )
         }
-        return .undeclared
+    }
+
+    private func gatherDeclarationFacts() async throws(KraftError) -> DeclarationFacts {
+        var facts = DeclarationFacts(
+            declared: table.partitionKey, isPlaced: await kraft.cluster.hasDirectory(),
+            holdsGroups: await kraft.holdsGroups(of: table))
+        // Other openings wait for the directory later, and `learnListedClaims` checks them.
+        if facts.isPlaced, hasBegun, !facts.holdsGroups, facts.declared.isDeclared,
+            !request.isMember
+        {
+            try await kraft.agent.awaitFreshTable(until: deadline)
+        }
+        let directory: DirectoryTable = kraft.agent.table
+        let record: KeyspaceRecord? = directory.keyspace(wanted.name)
+        if let record, await !kraft.outdatesListing(of: table) {
+            (facts.listed, facts.isInherited) = (
+                record.partitionKey, directory.isInherited(record.version)
+            )
+        } else if record != nil || directory.mayHaveMissedCreation(of: wanted.name) {
+            facts.own = await kraft.report(on: wanted.name)
+        }
+        facts.mayHaveMissedDeclaration = facts.isPlaced ? directory.isRebuilt : request.isOnDemand
+        guard facts.asksPeers else { return facts }
+        let peers: [NodeID] =
+            facts.declared.isDeclared ? await kraft.connectedPeers() : await kraft.livingPeers()
+        facts.others = await kraft.reports(on: wanted.name, from: peers)
+        facts.peerCount = await kraft.peers().count { !$0.hasLeft }
+        return facts
     }
 
     /// - Parameter keepsRouter: False if a stored router may be that of a deleted keyspace.

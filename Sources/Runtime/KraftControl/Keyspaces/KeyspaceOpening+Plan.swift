@@ -38,11 +38,15 @@ extension KeyspaceOpening {
     // MARK: Execution
 
     /// Returns the keyspace's handle for the loop; nil if a deletion has closed the keyspace.
-    func execute(_ plan: OpeningPlan, for keyspace: Registration) async throws(KraftError)
+    ///
+    /// - Parameter checksLinks: The result of `holdFormat`.
+    func execute(_ plan: OpeningPlan, for keyspace: Registration, checksLinks: Bool)
+        async throws(KraftError)
         -> LoopKeyspace?
     {
         assertSafety(of: plan, for: keyspace)
         try await openGroups(of: keyspace, founding: plan.founding)
+        if checksLinks { try await checkLinks(of: keyspace) }
         try await learnLocalClaims(of: keyspace)
         for step in plan.followUps { try await execute(step, for: keyspace) }
         // False means that the directory has deleted the keyspace meanwhile.

@@ -67,7 +67,7 @@ struct KeyspaceOpening: Sendable {
         _ make: @escaping @Sendable () -> Machine, _ hosted: MakeHosted
     ) async throws(KraftError) -> Registration {
         try await kraft.openClientPort()
-        let options = request.options.with(firstPart: origin.table.firstPart)
+        let options = request.options.with(keysOf: origin.table)
         let open: UnverifiedKeyspace.Open = { kraft, group, voters in
             await kraft.openMember(group, voters, options, make)
         }

@@ -27,7 +27,10 @@ extension KraftCluster {
                 "\(keyspace) doesn't keep the keys of a prefix together: that takes a prefix or range router"
             )
         }
-        try tenant.narrow(to: routing.partitionKey)
+        guard !routing.declaration.isWholeKeyspace else {
+            throw KraftError(.badRequest, "\(keyspace) is one partition, which is never divided")
+        }
+        try tenant.narrow(to: routing.declaration)
         let (name, part) = (tenant.groupName, tenant.part)
         let (space, deadline) = (try GroupName(checking: keyspace), deadline(timeout))
         var begun: ClusterPlan?
@@ -112,7 +115,7 @@ extension KraftCluster {
                 .notImplemented,
                 "delete the keys of a cache with its own calls, and then call deleteGroup")
         }
-        try tenant.narrow(to: hosted.table.partitionKey)
+        try tenant.narrow(to: hosted.table.declaration)
         guard await hasDirectory() else { throw .noDirectory }
         let (space, deadline) = (try GroupName(checking: keyspace), deadline(timeout))
         // The groups that this call has emptied.

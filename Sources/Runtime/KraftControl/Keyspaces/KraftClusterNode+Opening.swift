@@ -35,14 +35,29 @@ extension KraftClusterNode {
 
         keyspaces.beginOpening(given)
         defer { keyspaces.endOpening(given) }
-        let opening: KeyspaceOpening = try await prepareOpening(of: given, request, on: adapter)
-        guard try await opening.checkWithDirectory() else { return nil }
-        if Machine.mayDeclarePartitionKey { try await opening.checkPartitionKey() }
+        func checkedOpening(of table: KeyspaceTable) async throws(KraftError) -> KeyspaceOpening? {
+            let opening: KeyspaceOpening = try await prepareOpening(of: table, request, on: adapter)
+            guard try await opening.checkWithDirectory() else { return nil }
+            if Machine.mayDeclarePartitionKey { try await opening.checkPartitionKey() }
+            return opening
+        }
+        let checked: KeyspaceOpening?
+        do throws(KraftError) { checked = try await checkedOpening(of: given) } catch {
+            // Such a keyspace opens as it was created, and its groups log the declaration.
+            guard error.reason == .createdUndeclared, let table = given.declaringInPlace else {
+                throw error
+            }
+            checked = try await checkedOpening(of: table)
+        }
+        guard let opening = checked else { return nil }
         if let expiring = Machine.traits.expiring { try await opening.checkExpiry(of: expiring) }
         let arguments: ArgumentHistory? = try await opening.checkArguments(against: opening.origin)
+        let checksLinks: Bool =
+            Machine.mayDeclarePartitionKey ? await opening.holdFormat(for: Machine.traits) : false
         let keyspace: KeyspaceOpening.Registration = try await opening.register(make, hosted)
         let plan = OpeningPlan(try await opening.gatherFacts(about: keyspace))
-        let opened: LoopKeyspace? = try await opening.execute(plan, for: keyspace)
+        let opened: LoopKeyspace? = try await opening.execute(
+            plan, for: keyspace, checksLinks: checksLinks)
         // A founding that is put off judges the arguments again, once the others are heard.
         if let arguments, opened != nil, plan.founding != .later(.onceHeard) {
             await opening.remember(arguments)

@@ -3,10 +3,6 @@ import KraftDirectory
 /// Takes what a `TransactionSweeper` can't deal with on its loop.
 struct SweepHandler: SweepDelegate {
     private static let retryPause: Duration = .seconds(1)
-    /// Long, because a call that has missed records may be rare.
-    private static let keyUseLifetime: Duration = .seconds(3_600)
-    private static let keyGuide: String =
-        "See docs/guides/choosing-keys.md#declaring-a-partition-key-later"
 
     weak var kraft: (any ClusterHost)?
 
@@ -36,30 +32,6 @@ struct SweepHandler: SweepDelegate {
         raise(
             GroupAlert(
                 .unreadableRecords, of: group, problem, detail: "such as \(KeyAudit.quoted(key))"))
-    }
-
-    func found(_ use: KeyUse, in keyspace: String, isFirst: Bool) {
-        guard let kraft, let name = GroupName(keyspace) else { return }
-        let (harm, detail): (String?, String) =
-            switch use {
-            case .severalKeys(let key): (nil, "its key is \(KeyAudit.quoted(key))")
-            case .refusal(let reason):
-                ("was refused because other groups own some of its keys", reason)
-            case .partialScan(let key):
-                ("may have missed records of other groups", "its key is \(KeyAudit.quoted(key))")
-            }
-        if isFirst {
-            let text: String =
-                "a call has used several keys, but the keyspace has no partition key, so such calls "
-                + "may be refused or miss records once its groups are split. \(SweepHandler.keyGuide)"
-            kraft.logger.warning(
-                "\(text)", metadata: ["keyspace": "\(keyspace)", "call": "\(detail)"])
-        }
-        guard let harm else { return }
-        let problem: String = "no partition key, and a call \(harm). \(SweepHandler.keyGuide)"
-        kraft.control.alerts.raise(
-            GroupAlert(.noPartitionKey, of: name, problem, detail: detail),
-            for: SweepHandler.keyUseLifetime, on: kraft)
     }
 
     private func raise(_ alert: GroupAlert) {

@@ -28,7 +28,7 @@ struct Tenant: Sendable {
 
     /// Makes the tenant one partition, if a partition key is declared. Throws `badRequest` for a part of one.
     mutating func narrow(to partitionKey: PartitionKey) throws(KraftError) {
-        guard partitionKey.isDeclared else { return }
+        guard partitionKey.isDeclared, !partitionKey.isWholeKeyspace else { return }
         let partition: KeyPartition = partitionKey.partition(of: prefix)
         guard partition.key == prefix else {
             throw KraftError(

@@ -105,9 +105,9 @@ extension KraftClusterNode {
             // State machines may only be asked about their own keys.
             try SlicedMove.check(part, from: giver, to: receiver)
             try await checkReceiver(to, ofKeysFrom: from)
-            try checkBorders(of: part, in: from)
+            try await checkBorders(of: part, in: from)
             if part != giver.owned {
-                try await checkLinks(parting: part, of: from, timeout: deadline.timeLeft)
+                try await checkLinks(of: from, timeout: deadline.timeLeft)
             }
             let borders = try await adapter(of: from).withMachine(of: from) {
                 [sizeBytes = configuration.sliceSizeBytes] in $0.borders(in: part, every: sizeBytes)

@@ -21,7 +21,7 @@ extension KraftClusterNode {
         _ part: KeyPart, by name: String, at epoch: Epoch = .first, timeout: Duration? = nil
     ) async throws(KraftError) {
         let name = try GroupName(checking: name)
-        try checkBorders(of: part, in: name)
+        try await checkBorders(of: part, in: name)
         try await adapter(of: name).own(
             part, by: name, at: epoch, timeout: timeout ?? configuration.requestTimeout)
     }
@@ -38,8 +38,8 @@ extension KraftClusterNode {
     ///
     /// - Throws: `conflict` if the group isn't at that epoch, doesn't own the keys or would have
     ///   none left; if the child's name is in use; while the last split isn't over or the members
-    ///   are being changed; or if the split would divide a partition, or could part keys that one
-    ///   call has used. After a conflict nothing has changed.
+    ///   are being changed; or if the split would divide a partition.
+    ///   After a conflict nothing has changed.
     public func split(
         _ name: String, off part: KeyPart, into child: String, at epoch: Epoch,
         timeout: Duration? = nil
@@ -56,8 +56,8 @@ extension KraftClusterNode {
     ) async throws(KraftError) {
         try checkUnreserved(child, besides: name)
         do throws(KraftError) {
-            try checkBorders(of: part, in: name)
-            if !isForced { try await checkLinks(parting: part, of: name, timeout: timeout) }
+            try await checkBorders(of: part, in: name)
+            if !isForced { try await checkLinks(of: name, timeout: timeout) }
             try await adapter(of: name).changeKeys(
                 of: name, child: child, timeout: timeout ?? configuration.requestTimeout
             ) {
@@ -73,23 +73,29 @@ extension KraftClusterNode {
         }
     }
 
-    /// Throws `conflict` if a border of these keys lies inside a partition of the group's machine.
-    func checkBorders(of part: KeyPart, in name: GroupName) throws(KraftError) {
-        guard let reason = opened(name)?.box.traits.partitionKey.rejection(to: part) else { return }
+    /// Throws `conflict` if taking these keys from a group would divide a partition of its machine.
+    func checkBorders(of part: KeyPart, in name: GroupName) async throws(KraftError) {
+        guard let declared = opened(name)?.box.traits.partitionKey, declared.isDeclared else {
+            return
+        }
+        let owned: KeyPart =
+            try await status(of: name.string).owned ?? KeyPart(allOf: part.placement)
+        guard let reason = declared.rejection(toTaking: part, from: owned) else { return }
         throw KraftError(.conflict, reason, group: name)
     }
 
-    /// Throws `conflict` if giving these keys away could part keys that one call has used.
-    func checkLinks(parting part: KeyPart, of name: GroupName, timeout: Duration?)
-        async throws(KraftError)
-    {
-        guard opened(name)?.box.traits.isAudited == true else { return }
-        try await catchUp(with: name, timeout: timeout ?? configuration.requestTimeout)
-        guard let links = try await adapter(of: name).withMachine(of: name, { $0.links }),
-            let owned = try await status(of: name.string).owned,
-            let reason = links.rejection(toParting: part, of: owned)
+    /// Throws `conflict` if a group's commands are still judged by their links, and have linked keys.
+    func checkLinks(of name: GroupName, timeout: Duration?) async throws(KraftError) {
+        guard opened(name)?.box.traits.isAudited == true,
+            await inspect({ $0.format < .wholeCalls }) == true
         else { return }
-        throw KraftError(.conflict, reason, group: name)
+        try await catchUp(with: name, timeout: timeout ?? configuration.requestTimeout)
+        guard try await adapter(of: name).withMachine(of: name, { $0.audited?.linkedKeys != nil })
+        else { return }
+        throw KraftError(
+            .conflict,
+            "commands have used several of the group's keys together, so it is divided only when all "
+                + "nodes are upgraded", group: name)
     }
 
     /// Throws `badRequest` if another keyspace will claim a group of this name.
@@ -156,9 +162,6 @@ extension KraftClusterNode {
             }
         } else if let middle = try await middle(of: owned, in: name.string) {
             start = middle
-        } else if try await adapter(of: name).withMachine(of: name, { $0.links != nil }) {
-            let reason = "calls use the group's keys together: say where, and force the split"
-            throw KraftError(.conflict, reason, group: name)
         } else if let partition = try await adapter(of: name).withMachine(
             of: name, { $0.mainPartition })
         {

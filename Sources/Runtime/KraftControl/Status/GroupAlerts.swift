@@ -69,8 +69,8 @@ final class GroupAlerts: Sendable {
         }
         guard isNew else { return }
         kraft.logger.warning(
-            "the \(alert.subject) has \(alert.problem)",
-            metadata: [alert.subject: "\(alert.group)", "reason": "\(alert.detail)"])
+            "the group has \(alert.problem)",
+            metadata: ["group": "\(alert.group)", "reason": "\(alert.detail)"])
     }
 
     /// Replaces this node's alerts of these codes. They last until the next call.

@@ -47,7 +47,7 @@ extension KraftCluster {
             counts[alert.code, default: 0] += 1
             health.add(
                 .init(rawValue: alert.code),
-                "\(alert.subject) \(alert.group) has \(alert.text(showsKeys: showsKeys))",
+                "group \(alert.group) has \(alert.text(showsKeys: showsKeys))",
                 on: [kraft.node])
         }
         return health

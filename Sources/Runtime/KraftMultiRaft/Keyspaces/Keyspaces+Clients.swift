@@ -69,7 +69,7 @@ extension KeyspaceRequest {
                 return [(nil, AccessRequest.Keys(listed))]
             }
             // `readAll` shows a query its whole group, whatever its key.
-            let isBound: Bool = !isForAllGroups || host.traits.reportsKeyUse
+            let isBound: Bool = !isForAllGroups || host.traits.isBoundByPositions
             return [(nil, isBound ? host.reach(ofCallOn: host.key(ofQuery: query)) : .all)]
         case .changes(let bytes, _):
             let poll = ByteReader.value(ChangePoll.self, of: bytes, as: .command)

@@ -25,14 +25,13 @@ struct Catalog {
         }
     }
 
-    /// Whether the model declares a partition key. Its SQL is then simplified, and gets the corrections
-    /// that would change the entries of other models.
-    let isPartitioned: Bool
+    /// Whether SQL is simplified, and gets the corrections that would change old entries.
+    let isExact: Bool
     private(set) var tables: [String: TableColumns] = [:]
     private(set) var views: [String: NameScope.NamedSelect] = [:]
 
-    init(_ connection: Connection) throws {
-        isPartitioned = connection.isPartitioned
+    init(_ connection: Connection, isExact: Bool) throws {
+        self.isExact = isExact
         let columns: [(String, String, Int)] = try connection.database.rows(
             """
             SELECT list.name, info.name, pk FROM sqlite_schema AS list, pragma_table_xinfo(list.name) AS info
@@ -65,7 +64,7 @@ struct Catalog {
     }
 
     func parse(_ sql: String, parameterCount: Int = 0) throws -> SQLNodes {
-        try SQLNodeParser.parse(sql, parameterCount: parameterCount, simplifying: isPartitioned)
+        try SQLNodeParser.parse(sql, parameterCount: parameterCount, simplifying: isExact)
     }
 
     /// The first table that some SQL seems to use, also through views. It serves only messages.

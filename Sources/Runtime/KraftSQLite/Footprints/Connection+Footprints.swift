@@ -3,7 +3,7 @@ import KraftMachines
 import KraftRouting
 
 /// Tells the thread's `FootprintRecorder` which keys the model's statements read. If the call has a
-/// `PartitionBinding`, it first checks that they are all in the call's partition.
+/// `PartitionBinding`, it first checks that they are all in the call's scope.
 extension Connection {
     /// Returns the value of a parameter. The first is 1.
     typealias Arguments = (Int) -> OperandValue
@@ -23,9 +23,14 @@ extension Connection {
         return try body()
     }
 
+    /// Whether the SQL that runs gets the exact analysis. Only old entries without a partition key don't.
+    var isExact: Bool { bindsCommands || restrictions.caller == .query }
+
     func catalog() throws -> Catalog {
-        let catalog: Catalog = try cachedCatalog ?? asKraft { try Catalog(self) }
-        cachedCatalog = catalog
+        let isExact: Bool = isExact
+        if let known = cachedCatalogs.first(where: { $0.isExact == isExact }) { return known }
+        let catalog: Catalog = try asKraft { try Catalog(self, isExact: isExact) }
+        cachedCatalogs.append(catalog)
         return catalog
     }
 
@@ -35,6 +40,9 @@ extension Connection {
         of statement: Statement, _ sql: String, _ arguments: [any DatabaseValueConvertible]
     ) throws {
         guard isRecording else { return }
+        if statement.hasExactPlan != isExact {
+            (statement.keyPlan, statement.hasExactPlan) = (nil, isExact)
+        }
         let plan: KeyPlan =
             try statement.keyPlan
             ?? KeyAnalysis.plan(of: sql, parameterCount: arguments.count, in: catalog())
@@ -84,14 +92,14 @@ extension Connection {
         }
     }
 
-    /// Notes nothing outside the partition, so that a refused call waits for no lock there.
+    /// Notes nothing outside the scope, so that a refused call waits for no lock there.
     private func note(_ plan: KeyPlan, _ arguments: Arguments, boundBy binding: PartitionBinding) {
         // Most statements name their keys, and need no intersection.
         var isBound: Bool = plan.patterns.allSatisfy(\.namesKeys)
         for pattern in plan.patterns where isBound {
             visit(
                 pattern, arguments,
-                key: { if binding.partition.contains($0) { note($0) } else { isBound = false } },
+                key: { if binding.scope.contains($0) { note($0) } else { isBound = false } },
                 range: { _ in isBound = false })
         }
         guard !isBound else { return }
@@ -102,7 +110,7 @@ extension Connection {
 
     /// Notes what the first limits name, without the keys that other limits exclude.
     ///
-    /// Without a partition key, a wide range may count as a scan where a narrower one would be refused.
+    /// This is for old entries without a partition key. A wide range may count as a scan where a narrower one would be refused.
     /// So an open range stays as it is, and another one shrinks only to keys that the group owns.
     private func note(_ plan: KeyPlan, _ arguments: Arguments, narrowedWithin owned: KeyPart) {
         for (use, keys) in zip(plan.uses, intersectedKeys(of: plan, arguments)) {

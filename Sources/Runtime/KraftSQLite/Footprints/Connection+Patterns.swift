@@ -72,7 +72,7 @@ extension Connection {
     }
 
     private func bind(_ value: OperandValue, to statement: Statement, at index: Int32) -> Int32 {
-        guard isPartitioned, case .invalidText(let bytes) = value else {
+        guard isExact, case .invalidText(let bytes) = value else {
             return statement.bind(value.databaseValue, at: index)
         }
         return bytes.withUnsafeBytes { statement.bind($0, isText: true, at: index) }

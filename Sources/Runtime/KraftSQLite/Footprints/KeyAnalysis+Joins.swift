@@ -124,7 +124,7 @@ extension KeyAnalysis {
     private mutating func limit(
         recursive variable: KeyGraph.Variable, to inputs: [KeyGraph.Variable]
     ) {
-        if catalog.isPartitioned {
+        if catalog.isExact {
             // An arm that only carries the column into the next round adds no values.
             let carried: Set<KeyGraph.Variable> = graph.variables(within: variable)
             let terms: [KeyGraph.Term] = inputs.filter { !carried.contains($0) }.map {

@@ -166,7 +166,7 @@ struct KeyAnalysis {
         let aliases: [Column] = select.results.compactMap(\.alias).map { Column(name: $0) }
         let sources: [Column] = try visit(from: select.from, outer.adding(aliases))
         let scope: NameScope = outer.adding(aliases).adding(sources)
-        if catalog.isPartitioned, select.aggregatesRows(of: outer, insteadOf: sources) {
+        if catalog.isExact, select.aggregatesRows(of: outer, insteadOf: sources) {
             throw UnknownSQL()
         }
         try limit(sources, by: select.condition, scope)

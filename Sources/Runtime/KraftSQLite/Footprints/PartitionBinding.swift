@@ -1,7 +1,7 @@
 import KraftMachines
 import KraftRouting
 
-/// Keeps the SQL of one call in the partition of the call's key. SQLite would otherwise answer from
+/// Keeps the SQL of one call in its `KeyScope`. SQLite would otherwise answer from
 /// whichever rows the group has, and the answer would change with the next split.
 ///
 /// A statement is judged by its text and its arguments before it runs. A written key and a trigger are judged
@@ -10,64 +10,77 @@ import KraftRouting
 final class PartitionBinding {
     private static let quotedLengthLimit: Int = 300
 
-    let partition: KeyPartition
-    private let key: [UInt8]
-    private let partitionKey: PartitionKey
+    let scope: KeyScope
+    private var partitionKey: PartitionKey { scope.partitionKey }
     private(set) var refusal: String?
     /// The keys besides its own whose rows the command has written. Nil unless they are collected.
     private(set) var furtherWrites: Set<[UInt8]>?
 
-    /// Nil unless a partition key is declared.
-    init?(key: [UInt8], under partitionKey: PartitionKey, collectsWrites: Bool = false) {
-        guard partitionKey.isDeclared else { return nil }
-        self.key = key
-        self.partitionKey = partitionKey
-        partition = partitionKey.partition(of: key)
-        refusal = partitionKey.fault
+    init(_ scope: KeyScope, collectsWrites: Bool = false) {
+        self.scope = scope
+        refusal = scope.partitionKey.fault
         furtherWrites = collectsWrites ? [] : nil
     }
 
     // MARK: Writes
 
-    /// Refuses the call unless the key is in the partition, and returns the call's refusal.
+    /// Refuses the call unless the key is in its scope, and returns the call's refusal.
     ///
     /// - Parameter table: One of SQLite's values, with the table's quoted name.
     func refusal(toWrite written: UnsafeRawBufferPointer, table: OpaquePointer?) -> String? {
-        guard refusal == nil, !partition.contains(written) else { return refusal }
+        guard refusal == nil, !scope.contains(written) else { return refusal }
         let name = String(decoding: OperandValue.bytes(of: table), as: UTF8.self)
-        refuse("writes \(words(for: Array(written))) in the table \(name): \(Self.remedyForKeys)")
+        if let partition = scope.partition, !partition.contains(written) {
+            refuse(
+                "writes \(words(for: Array(written))) in the table \(name): \(Self.remedyForKeys)",
+                in: partition)
+        } else {
+            refusal = scope.refusal(
+                of: "writes the key \(KeyAudit.quoted(written)) in the table \(name)",
+                reaching: KeyInterval(key: Array(written)))
+        }
         return refusal
     }
 
     func noteWrite(to written: UnsafeRawBufferPointer) {
-        if furtherWrites != nil, !key.elementsEqual(written) {
+        if furtherWrites != nil, !scope.key.elementsEqual(written) {
             furtherWrites?.insert(Array(written))
         }
     }
 
     // MARK: Reads
 
-    /// Refuses the call unless all keys are in the partition, and returns whether they are.
+    /// Refuses the call unless all keys are in its scope, and returns whether they are.
     ///
     /// - Parameter keys: Those of each use of a table.
     func admit(_ keys: [KeySet], of plan: KeyPlan) -> Bool {
         for (use, keys) in zip(plan.uses, keys) {
-            guard let foreign = keys.intervals.first(where: { !partition.covers($0) }) else {
-                continue
-            }
+            guard let foreign = keys.intervals.first(where: { !scope.covers($0) }) else { continue }
             let table: String =
                 use.table.map { "the table \(SQLTokens.quoted($0.name))" } ?? "a table"
-            let source = String(plan.source.prefix(Self.quotedLengthLimit))
-            refuse(
-                "\(fault(using: foreign, of: table, in: plan)). Limit each use of the table with "
-                    + "\(spelling(on: use.table?.key ?? "key")). The SQL is \(source.debugDescription)"
-            )
+            let source: String = String(plan.source.prefix(Self.quotedLengthLimit)).debugDescription
+            if let partition = scope.partition, !partition.covers(foreign) {
+                refuse(
+                    "\(fault(using: foreign, of: table, in: plan, partition)). Limit each use of the table with "
+                        + "\(spelling(on: use.table?.key ?? "key", in: partition)). The SQL is \(source)",
+                    in: partition)
+            } else {
+                let rows: String =
+                    foreign.isOneKey
+                    ? "uses the key \(KeyAudit.quoted(foreign.start))"
+                    : foreign.end == nil ? "may use any row" : "uses \(foreign.words)"
+                refusal =
+                    scope.refusal(of: "\(rows) in \(table)", reaching: foreign)
+                    + ". The SQL is \(source)"
+            }
             return false
         }
         return true
     }
 
-    private func fault(using range: KeyInterval, of table: String, in plan: KeyPlan) -> String {
+    private func fault(
+        using range: KeyInterval, of table: String, in plan: KeyPlan, _ partition: KeyPartition
+    ) -> String {
         guard plan.isUnderstood else {
             return
                 "uses \(table) in SQL whose keys Kraft can't follow: join with JOIN or LEFT JOIN, "
@@ -88,7 +101,7 @@ final class PartitionBinding {
             + "\(table), which reach into the partition \(partitionKey.partition(of: outside))"
     }
 
-    private func spelling(on column: String) -> String {
+    private func spelling(on column: String, in partition: KeyPartition) -> String {
         guard partition.isPrefix, let end = partition.end else {
             return "`\(column) = ?` and the argument \(partition)"
         }
@@ -105,8 +118,8 @@ final class PartitionBinding {
         "the key \(KeyAudit.quoted(foreign)) of the partition \(partitionKey.partition(of: foreign))"
     }
 
-    private func refuse(_ fault: String) {
-        refusal = "a call in the partition \(partition) \(fault). \(KeyRule.guide)"
+    private func refuse(_ fault: String, in partition: KeyPartition) {
+        refusal = "a call in the partition \(partition) \(fault). \(KeyScope.guide)"
     }
 }
 

@@ -19,18 +19,18 @@ final class Connection {
     let restrictions = Restrictions()
     /// The names of the model's migrations, and how many of them the database has taken.
     var migrations: (names: [String], count: Int) = ([], 0)
-    /// Whether the model declares a partition key.
-    var isPartitioned: Bool = false
+    /// Whether commands get a `PartitionBinding`. See `Store.setNotesReads`.
+    var bindsCommands: Bool = false
     /// See `EntryRules.refusesMarkedJSON`. Set for each command.
     @exclusivity(unchecked) var refusesMarkedJSON: Bool = false
     /// Whether a command's open loops read their remaining rows before it writes. Set for each command.
     @exclusivity(unchecked) var drainsLoops: Bool = false
-    /// The group's keys, while the footprints of a model without a partition key intersect their limits.
+    /// The group's keys, while the footprints of old entries without a partition key intersect their limits.
     @exclusivity(unchecked) var narrowingKeys: KeyPart?
     /// The values of each `DatabaseList` that a running statement has as an argument.
     @exclusivity(unchecked) var lists: [[DatabaseValue]] = []
     /// See `catalog`.
-    var cachedCatalog: Catalog?
+    var cachedCatalogs: [Catalog] = []
     var readTriggers = ReadTriggers()
     /// See `StepRules.guardsSequences`.
     var guardsSequences: Bool = false
@@ -219,7 +219,7 @@ final class Connection {
     /// Forgets the cached statements, because the schema has changed.
     func dropStatements() {
         statements = []
-        cachedCatalog = nil
+        cachedCatalogs = []
     }
 
     /// - Parameter expanded: What SQLite gets in place of `sql`.
@@ -279,7 +279,7 @@ final class Connection {
         let isNeeded: Bool =
             restrictions.caller == .migration
             ? guardsSequences && SQLTokens.of(sql).contains { $0 == "DELETE" || $0 == "REPLACE" }
-            : isPartitioned || drainsLoops
+            : bindsCommands || drainsLoops
         if isNeeded { for drain in openLoops { drain() } }
     }
 

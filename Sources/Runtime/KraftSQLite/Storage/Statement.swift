@@ -14,6 +14,8 @@ final class Statement {
     let isOwn: Bool
     /// The keys that it may read. Nil until its footprint is first recorded.
     var keyPlan: KeyPlan?
+    /// See `Connection.isExact`.
+    var hasExactPlan: Bool = true
     /// The parameters that take a `DatabaseList`.
     var listParameters: [Int] = []
     private let text: [UInt8]

@@ -61,10 +61,12 @@ extension Store {
     }
 
     /// Sets `notesReads`. Call this outside any savepoint.
-    func setNotesReads(_ isOn: Bool) throws {
-        guard isOn != notesReads else { return }
+    ///
+    /// - Parameter bindsCommands: The triggers then get the exact analysis.
+    func setNotesReads(_ isOn: Bool, bindsCommands: Bool) throws {
+        guard isOn != notesReads || bindsCommands != connection.bindsCommands else { return }
         try setKeyTriggers(false)
-        notesReads = isOn
+        (notesReads, connection.bindsCommands) = (isOn, bindsCommands)
     }
 
     /// The name of a table's key column and its collation; nil if that is `BINARY`.

@@ -113,7 +113,7 @@ extension Store {
         let rows: String = "FROM kraft_waiting WHERE key = ? AND length(row) > 0"
         let scratch: Store = try scratch(at: step)
         try scratch.setKeyCollation(connection.restrictions.collatesKeys)
-        try scratch.setNotesReads(notesReads)
+        try scratch.setNotesReads(notesReads, bindsCommands: connection.bindsCommands)
         try scratch.movingRows {
             try db.forEachRow("SELECT row \(rows) ORDER BY row", key, as: [UInt8].self) { row in
                 try scratch.insert(waiting: row)

@@ -100,7 +100,6 @@ final class Store {
             }
         connection = try Connection(
             path: path, scratchFolder: scratchFolder ?? ScratchFiles.systemFolder)
-        connection.isPartitioned = schema.isPartitioned
         try defineMarkCheck()
         try connection.run(
             script: """
@@ -260,7 +259,6 @@ final class Store {
         else { return nil }
         let reader = try Connection(reading: folder)
         reader.migrations = connection.migrations
-        reader.isPartitioned = connection.isPartitioned
         reader.restrictions.hidesRowIDs = connection.restrictions.hidesRowIDs
         // A transaction gets its view at its first read.
         try reader.run(script: "PRAGMA cache_size = 64; BEGIN; SELECT 1 FROM kraft_checkpoint")

@@ -33,14 +33,6 @@ package struct KeyspaceDefinition: Sendable {
         }
         findMistake = { box in
             let held = (box as? TypedMachineBox<TransactionalMachine<Machine>>)?.frozen
-            // Linked keys that allow no border at all have no prefix in common.
-            if settings.isDividing != false, !table.partitionKey.isDeclared,
-                let links = held?.writtenLinks,
-                links.border(upTo: [0], in: .key) == nil
-            {
-                return "a command has written a second key, so the group can't be split; use a "
-                    + "transaction, give the keys a common prefix or {tag}, or turn `isDividing` off"
-            }
             guard let held, let machine = Machine.traits.records?.recast(held.machine) else {
                 return nil
             }

@@ -44,8 +44,6 @@ extension Explanation {
         public static let stopped = Code(rawValue: "stopped")
         /// Keys stay locked by a transaction that can't be decided.
         public static let keysLocked = Code(rawValue: "keys_locked")
-        /// A group is too large, but can't be split because calls use its keys together.
-        public static let linkedKeys = Code(rawValue: "linked_keys")
         /// A group's `advance` is undone because it uses a key of another group, so deadlines wait.
         public static let advanceRefused = Code(rawValue: "advance_refused")
         /// A group has records that the program can't decode.
@@ -56,8 +54,6 @@ extension Explanation {
         public static let largePartition = Code(rawValue: "large_partition")
         /// One partition has most of a group's high load.
         public static let hotPartition = Code(rawValue: "hot_partition")
-        /// A keyspace's calls use ranges of keys, but its machine declares no partition key.
-        public static let noPartitionKey = Code(rawValue: "no_partition_key")
         /// A majority of a group's voters is in one datacenter.
         public static let oneDatacenter = Code(rawValue: "one_datacenter")
         /// The attempts of a plan keep failing.
@@ -132,7 +128,7 @@ extension Explanation {
         /// and `healthy` for warnings.
         package var status: Status {
             let warnings: [Code] = [
-                .hotKey, .largePartition, .hotPartition, .noPartitionKey, .twoVoters,
+                .hotKey, .largePartition, .hotPartition, .twoVoters,
                 .twoDatacenters,
                 .fewReadReplicas, .openPort, .otherAuthorities, .certificateExpiring, .clockAhead,
                 .formerNode,
@@ -151,7 +147,6 @@ extension Explanation {
             [
                 .openPort, .otherAuthorities, .otherProtection, .certificateExpiring, .clockAhead,
                 .formerNode, .refilling, .setAside, .keyspaceWaiting, .migrationFailed,
-                .noPartitionKey,
             ].contains(self)
         }
 
@@ -205,8 +200,6 @@ extension Explanation {
                 "The node's program has to start or open the group, unless it is restoring it just now. See docs/runbook.md#a-replica-cant-serve",
             [.keysLocked]:
                 "Open that keyspace on a node, and bring back a majority of its replicas. The keys are then freed. See docs/runbook.md#keys-stay-locked",
-            [.linkedKeys]:
-                "Give keys that one call uses a common prefix or {tag}, and then force a split. Or raise the keyspace's split size. See docs/runbook.md#linked-keys-prevent-a-split",
             [.advanceRefused]:
                 "Merge the group with the one that owns the key. Its deadlines wait until then. See docs/runbook.md#an-advance-is-undone",
             [.unreadableRecords]:
@@ -253,8 +246,6 @@ extension Explanation {
                 "Check that all first nodes run, on their own data folders. If this is a new cluster that has --founding on-init or is to begin without a node, run 'kraft-node init' once. If the cluster has data, never do that: see docs/runbook.md#a-first-node-waits-for-its-cluster",
             [.notJoined]:
                 "Check the addresses in --join and the cluster id. See docs/runbook.md#a-node-isnt-let-in",
-            [.noPartitionKey]:
-                "Declare a partition key, unless the call is right with any part of its range. See docs/runbook.md#a-keyspace-has-no-partition-key",
             [.twoVoters]:
                 "Add a node if there are only two, and run 'kraft-node group replication NAME --copies 3'. See docs/runbook.md#a-group-has-two-voters",
             [.twoDatacenters]:

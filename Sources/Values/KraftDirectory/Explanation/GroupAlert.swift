@@ -29,11 +29,6 @@ package struct GroupAlert: Codable, Hashable, Sendable {
             detail: "the partition key is \(partition)")
     }
 
-    /// One alert about a missing partition key stands for all groups of its keyspace.
-    package var subject: String {
-        code == Explanation.Code.noPartitionKey.rawValue ? "keyspace" : "group"
-    }
-
     package func text(showsKeys: Bool) -> String {
         showsKeys && !detail.isEmpty ? "\(problem) (\(detail))" : problem
     }

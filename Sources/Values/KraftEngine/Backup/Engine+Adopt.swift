@@ -49,7 +49,7 @@ extension Engine {
         let position = EntryPosition(
             index: LogIndex(last + Engine.adoptionGap), term: raft.term)
         var owner: SnapshotOwner = groups[slot].asAdopter
-        owner.partitionKey = checks.partitionKey(slot) ?? .undeclared
+        owner.partitionKey = firstPartitionKey(of: slot)
         return Adoption(
             name: SnapshotName(group: groups[slot].id, position: position, nonce: dice.next()),
             owner: owner)

@@ -14,7 +14,7 @@ package struct SnapshotOwner: Hashable, Sendable {
     package var epoch: Epoch?
     /// The configuration at the snapshot's last entry.
     package var configuration: Raft.Configuration
-    /// What a new owner's machine declares. It counts only with an `epoch`.
+    /// What a new owner's keyspace was created with. It counts only with an `epoch`.
     var partitionKey: PartitionKey = .undeclared
 
     package init(

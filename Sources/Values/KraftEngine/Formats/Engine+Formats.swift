@@ -63,8 +63,26 @@ extension Engine {
         }
         // A node without peers and groups may be about to join a cluster with an older format.
         guard !links.roster.hasLeft, !isAlone || groups.liveCount > 0 else { return }
-        log.mark(readable)
+        if readable > log.folderFormat, !mayGoBack { log.mark(readable) }
         use(marked)
+    }
+
+    /// Keeps this node's folder in its format, for the earlier program, until `releaseFormat`.
+    ///
+    /// - Parameter keyspace: One whose stored state the program may yet turn out not to fit.
+    package mutating func holdFormat(for keyspace: String) { formats.holders.insert(keyspace) }
+
+    package mutating func releaseFormat(for keyspace: String) { formats.holders.remove(keyspace) }
+
+    /// Whether the opening of a keyspace may still refuse the program. A program need not open all that its
+    /// folder has, so the wait for that is bounded.
+    private var mayGoBack: Bool {
+        mutating get {
+            guard formats.holders.isEmpty else { return true }
+            let end: Instant = formats.openingsEnd ?? turnTime + Formats.openingTime
+            formats.openingsEnd = end
+            return turnTime < end && groups.hasUnopened
+        }
     }
 
     /// Lets a new cluster begin in the format that this node's folder is marked with, without waiting
@@ -139,6 +157,11 @@ struct Formats {
     fileprivate(set) var inUse: FormatVersion
     /// Marking the folder takes space for a segment. If there was none, this is when to try again.
     var nextMarking = Instant.zero
+    /// See `Engine.holdFormat`.
+    var holders: Set<String> = []  // ordered: only tested for members
+    /// How long a folder stays unmarked for stored groups that the program hasn't opened.
+    static var openingTime: Nanoseconds { .seconds(10) }
+    var openingsEnd: Instant?
 
     init(newest: FormatVersion, inUse: FormatVersion) {
         (self.newest, self.inUse) = (newest, inUse)

@@ -14,8 +14,12 @@ struct GroupRules: Hashable, Sendable {
     /// By which rules a `KeyAudit` judges commands. Never falls. Unless it is off, the state records
     /// the type of its records.
     var auditLevel: AuditLevel = .off
-    /// What the keyspace was created with. Undeclared below `AuditLevel.partitions`.
+    /// What the group's commands are judged by. Undeclared below `AuditLevel.partitions`. Once it is
+    /// declared, it never changes.
     var partitionKey: PartitionKey = .undeclared
+    /// Whether the keyspace was created without its `partitionKey`. A program that declares none may then
+    /// still run the group, and some of the group's borders may lie inside partitions.
+    var isDeclaredInPlace: Bool = false
     /// How far the group's clock is ahead of the wall clocks.
     var clockLeadMilliseconds: UInt64 = 0
     /// The value of `ApplyContext.keepsNamedTimes`.
@@ -24,9 +28,10 @@ struct GroupRules: Hashable, Sendable {
     /// The rules of another group that adopts this group's snapshot. An audit of footprints goes with
     /// the data, because the state machine's part of the snapshot may depend on it.
     ///
-    /// - Parameter partitionKey: That of the other group's machine. The data needs no conversion for it.
+    /// - Parameter partitionKey: What the other group's keyspace was created with. The data needs no conversion for it.
     func ofAdopter(declaring partitionKey: PartitionKey) -> GroupRules {
-        let inherited: AuditLevel = auditLevel >= .footprints ? auditLevel : .off
+        // The adopter's leader logs a later level, once its own cluster has the format for that.
+        let inherited: AuditLevel = auditLevel >= .footprints ? min(auditLevel, .partitions) : .off
         return GroupRules(
             auditLevel: partitionKey.isDeclared ? .partitions : inherited,
             partitionKey: partitionKey,
@@ -52,20 +57,25 @@ extension GroupRules: BinaryCodable {
         writer.write(versionBase)
         let lead: UInt8 = clockLeadMilliseconds > 0 ? 8 : 0
         let times: UInt8 = keepsNamedTimes ? 32 : 0
-        writer.write(auditLevel.flags | (confinement == nil ? 0 : 1) | lead | times)
+        let inPlace: UInt8 = isDeclaredInPlace ? 128 : 0
+        writer.write(auditLevel.flags | (confinement == nil ? 0 : 1) | lead | times | inPlace)
         confinement?.encode(into: &writer)
-        if auditLevel == .partitions { partitionKey.encode(into: &writer) }
+        if auditLevel >= .partitions { partitionKey.encode(into: &writer) }
         if lead != 0 { writer.write(clockLeadMilliseconds) }
     }
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         versionBase = try reader.readNumber()
         let flags: UInt8 = try reader.read()
-        guard flags < 64, let level = AuditLevel(flags: flags) else { throw ByteReader.Malformed() }
+        guard let level = AuditLevel(flags: flags) else { throw ByteReader.Malformed() }
         auditLevel = level
         if flags & 1 != 0 { confinement = try KeyPart(from: &reader) }
         keepsNamedTimes = flags & 32 != 0
-        if auditLevel == .partitions { partitionKey = try PartitionKey(from: &reader) }
+        if auditLevel >= .partitions { partitionKey = try PartitionKey(from: &reader) }
+        isDeclaredInPlace = flags & 128 != 0
+        guard !isDeclaredInPlace || auditLevel >= .positions && partitionKey.isDeclared else {
+            throw ByteReader.Malformed()
+        }
         guard flags & 8 != 0 else { return }
         clockLeadMilliseconds = try reader.readNumber()
         guard clockLeadMilliseconds > 0 else { throw ByteReader.Malformed() }
@@ -80,11 +90,12 @@ extension AuditLevel {
         case .writes: 2
         case .footprints: 2 | 4
         case .partitions: 2 | 4 | 16
+        case .positions: 2 | 4 | 16 | 64
         }
     }
 
     fileprivate init?(flags: UInt8) {
-        let own: UInt8 = flags & AuditLevel.partitions.flags
+        let own: UInt8 = flags & AuditLevel.current.flags
         self.init(rawValue: UInt8(own.nonzeroBitCount))
         guard self.flags == own else { return nil }
     }

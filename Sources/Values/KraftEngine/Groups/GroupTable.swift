@@ -49,6 +49,13 @@ struct GroupTable: ~Copyable {
     /// How many groups there are.
     var liveCount: Int { groups.count - freeSlots.count - vacatedSlots.count }
 
+    /// Whether the program has yet to open some group.
+    var hasUnopened: Bool {
+        groups.indices.contains {
+            liveSlots[GroupSlot(rawValue: $0)] && !groups.pointer(to: $0).pointee.isOpened
+        }
+    }
+
     subscript(slot: GroupSlot) -> Group {
         @inline(__always)
         unsafeAddress { UnsafePointer(groups.pointer(to: slot.rawValue)) }

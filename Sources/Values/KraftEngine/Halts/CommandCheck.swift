@@ -11,6 +11,8 @@ package struct CommandCheck {
     fileprivate let builtIn: (any BuiltInStateMachine.Type)?
     /// Whether the machine has a `KeyAudit`.
     package let isAudited: Bool
+    /// Whether the machine is a program's own, in a keyspace. Its `AuditLevel` counts then.
+    fileprivate let hasKeyRules: Bool
     /// Undeclared unless the machine has a `KeyAudit`.
     fileprivate let partitionKey: PartitionKey
     /// Human-readable, such as `Command of Flags`.
@@ -35,6 +37,8 @@ package struct CommandCheck {
         self.simulated = simulated
         builtIn = Machine.traits.builtIn
         isAudited = Machine.traits.isAudited
+        hasKeyRules =
+            isAudited || Machine.traits.audited != nil && Machine.traits.program.builtIn == nil
         partitionKey = isAudited ? Machine.traits.partitionKey : .undeclared
         machineName = String(decoding: Machine.typeName.utf8.prefix(120), as: UTF8.self)
         name = "\(Machine.Command.self) of \(machineName)"
@@ -90,11 +94,11 @@ struct CommandChecks {
     private var checks: [CommandCheck] = []
     /// An index into `checks`, by slot; -1 for none.
     private var checkIndexes: [Int16] = []
-    /// Whether any type has a `KeyAudit`.
+    /// Whether any type `hasKeyRules`.
     private(set) var hasAuditedTypes: Bool = false
 
     mutating func set(_ check: CommandCheck, of slot: GroupSlot) {
-        hasAuditedTypes = hasAuditedTypes || check.isAudited
+        hasAuditedTypes = hasAuditedTypes || check.hasKeyRules
         while checkIndexes.count <= slot.rawValue { checkIndexes.append(-1) }
         if let known = checks.firstIndex(where: { $0.machine == check.machine }) {
             checkIndexes[slot.rawValue] = Int16(known)
@@ -145,8 +149,19 @@ struct CommandChecks {
             && checks[Int(checkIndexes[slot.rawValue])].isAudited
     }
 
+    func hasKeyRules(_ slot: GroupSlot) -> Bool {
+        slot.rawValue < checkIndexes.count && checkIndexes[slot.rawValue] >= 0
+            && checks[Int(checkIndexes[slot.rawValue])].hasKeyRules
+    }
+
     /// What the group's machine declares; nil if the machine isn't known.
-    func partitionKey(_ slot: GroupSlot) -> PartitionKey? { check(of: slot)?.partitionKey }
+    @inline(__always)
+    func partitionKey(_ slot: GroupSlot) -> PartitionKey? {
+        guard slot.rawValue < checkIndexes.count, checkIndexes[slot.rawValue] >= 0 else {
+            return nil
+        }
+        return checks[Int(checkIndexes[slot.rawValue])].partitionKey
+    }
 
     func isPostponable(_ slot: GroupSlot) -> Bool { check(of: slot)?.isPostponable ?? false }
 

@@ -31,12 +31,9 @@ extension Engine {
     /// program lacks. It would keep other keys than its peers at the next split, or refuse other commands.
     /// Returns whether it has halted.
     mutating func haltsForKeyFunction(_ slot: GroupSlot, at index: LogIndex, now: Instant) -> Bool {
-        let rules: GroupRules = groups[slot].rules
-        if rules.auditLevel != .off, let declared = checks.partitionKey(slot),
-            declared != rules.partitionKey
-        {
+        if let declared = checks.partitionKey(slot), !groups[slot].admits(declared) {
             var reason = Halt(cause: .undecodable, index: index, command: checks.name(slot))
-            reason.missingPartitionKey = "\(rules.partitionKey)"
+            reason.missingPartitionKey = "\(groups[slot].rules.partitionKey)"
             halt(slot, reason, now: now)
             return true
         }

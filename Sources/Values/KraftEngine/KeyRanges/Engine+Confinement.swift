@@ -9,22 +9,50 @@ extension Engine {
         groups[slot].setFirstPart(part)
     }
 
+    /// Says that the group's keyspace was created without the partition key that its machine declares.
+    package mutating func declareInPlace(_ slot: GroupSlot) {
+        groups[slot].noteDeclarationInPlace()
+    }
+
+    /// The partition key that the group's keyspace was created with, as far as this node's program tells.
+    package func firstPartitionKey(of slot: GroupSlot) -> PartitionKey {
+        guard let declared = checks.partitionKey(slot), !declared.isWholeKeyspace,
+            !groups[slot].worker.isDeclaredInPlace
+        else { return .undeclared }
+        return declared
+    }
+
+    /// Whether the group's log has the rules by which this node would have its commands judged.
+    @inline(__always)
+    private func hasPresentAudit(_ slot: GroupSlot) -> Bool {
+        guard format >= .wholeCalls else { return groups[slot].auditLevel >= .partitions }
+        return groups[slot].hasAudit(declaring: checks.partitionKey(slot)?.isDeclared == true)
+    }
+
+    /// The order that gives the group those rules; nil if it has them, or its machine needs none.
+    private func dueAudit(of slot: GroupSlot) -> RangeOrder? {
+        guard checks.hasKeyRules(slot), !hasPresentAudit(slot) else { return nil }
+        let first: PartitionKey = firstPartitionKey(of: slot)
+        guard format >= .wholeCalls else {
+            return checks.isAudited(slot) ? .auditPartitions(first) : nil
+        }
+        let declared: PartitionKey = checks.partitionKey(slot) ?? .undeclared
+        return .auditPositions(declared, isInPlace: declared != first)
+    }
+
     /// Proposes the restrictions that the group lacks. The leader calls this before it logs a command.
     ///
-    /// - Returns: False if the command must not be logged yet, because the group's partition key isn't.
+    /// - Returns: False if the command must not be logged yet, because the group's rules aren't.
     @inline(never) @discardableResult
     mutating func confineIfDue(_ slot: GroupSlot) -> Bool {
-        if groups[slot].isFullyRestricted { return true }
-        let partitionKey: PartitionKey = checks.partitionKey(slot) ?? .undeclared
-        let (now, isAudited): (Instant, Bool) = (turnTime, checks.isAudited(slot))
-        let deadline: Instant = now + .seconds(1)
+        if groups[slot].machine != .onDisk, hasPresentAudit(slot) { return true }
+        let audit: RangeOrder? = dueAudit(of: slot)
+        let deadline: Instant = turnTime + .seconds(1)
         let orders: [RangeOrder] = groups[slot].takeDueRestrictions(
-            hasAudit: isAudited, under: partitionKey, now: now, until: deadline)
+            audit: audit, now: turnTime, until: deadline)
         let stagedCount: Int = stage.proposals.count
         for due in orders { order(due, slot, .engine, deadline: deadline) }
-        guard partitionKey.isDeclared, stage.proposals.count < stagedCount + orders.count else {
-            return true
-        }
+        guard audit != nil, stage.proposals.count < stagedCount + orders.count else { return true }
         // A command could overtake an order that is parked or refused, so it must bring its own.
         groups[slot].postponeConfinement(until: .zero)
         return false
@@ -35,7 +63,7 @@ extension Engine {
     /// - Parameter order: The `RangeOrder` that the leader is about to log, if any.
     @inline(never)
     mutating func confineIfStored(_ slot: GroupSlot, before order: UnsafeRawBufferPointer? = nil) {
-        guard !groups[slot].isFullyRestricted else { return }
+        guard checks.isAudited(slot), !hasPresentAudit(slot) else { return }
         let isDeclared: Bool = checks.partitionKey(slot)?.isDeclared == true
         if groups[slot].needsAudit(before: order, isDeclared: isDeclared) {
             confineIfDue(slot)
@@ -65,9 +93,8 @@ extension Engine {
     /// The keys by which keyed queries are judged. Nil if the state machine has no audit.
     package func queriedKeys(of slot: GroupSlot) -> KeyPart? {
         guard checks.isAudited(slot) else { return nil }
-        if let part = owned(slot)?.part { return part }
-        // A partition counts also while the group doesn't track its keys.
-        return checks.partitionKey(slot)?.isDeclared == true ? KeyPart(allOf: .key) : nil
+        // The rule holds also while the group doesn't track its keys.
+        return owned(slot)?.part ?? KeyPart(allOf: .key)
     }
 }
 
@@ -82,7 +109,13 @@ extension ApplyWork {
 
 extension Group {
     @inline(__always)
-    fileprivate var isFullyRestricted: Bool { machine != .onDisk && auditLevel == .current }
+    fileprivate func hasAudit(declaring isDeclared: Bool) -> Bool {
+        guard let cold = cold.state, cold.pointee.rules.auditLevel == .current else { return false }
+        return !isDeclared || cold.pointee.rules.partitionKey.isDeclared
+    }
+
+    fileprivate mutating func noteDeclarationInPlace() { worker.isDeclaredInPlace = true }
+
     @inline(__always)
     var auditLevel: AuditLevel { cold.state?.pointee.rules.auditLevel ?? .off }
 
@@ -107,7 +140,10 @@ extension Group {
         guard !order.movesKeys || !isClosed else { throw .busy }
         switch order {
         case .split(let part, _, _, _, _, _), .give(let part, _, _, _, _):
-            guard rules.partitionKey.rejection(to: part) == nil else { throw .notOwned }
+            let owned: KeyPart = knownKeys ?? KeyPart(allOf: part.placement)
+            guard rules.partitionKey.rejection(toTaking: part, from: owned) == nil else {
+                throw .notOwned
+            }
         default: break
         }
     }
@@ -133,18 +169,17 @@ extension Group {
     /// divided by the present rules. Deadlines run without any command, also those that
     /// arrive with keys. A partition key must be in the log before an order could divide a partition.
     fileprivate func needsAudit(before order: UnsafeRawBufferPointer?, isDeclared: Bool) -> Bool {
-        guard auditLevel < .current else { return false }
         guard let order else {
             guard machine != .onDisk, raft.isLeader, hasMachineState else { return false }
-            // Each turn would park one more order with the partition key.
-            if isDeclared, proposals.hasParked { return false }
+            // Each turn would park one more order.
+            if proposals.hasParked { return false }
             return auditLevel == .off && snapshot != nil || deadline != .never
         }
         let decoded: RangeOrder? = RangeOrder.decode(order)
         if isDeclared, decoded?.movesKeys == true { return true }
         return switch decoded {
-        // Only a split under the present audit frees its halves of their links.
-        case .split: machine == .onDisk || auditLevel == .footprints
+        // The halves must not inherit links.
+        case .split: machine == .onDisk || auditLevel >= .footprints
         case .give, .reassign: machine == .onDisk
         case .absorb: true
         default: false
@@ -152,11 +187,8 @@ extension Group {
     }
 
     /// The orders that a leader must propose now. In the same term, they are due again at `end`.
-    ///
-    /// - Parameter hasAudit: Whether the group's type of state machine has a `KeyAudit`.
     fileprivate mutating func takeDueRestrictions(
-        hasAudit: Bool, under partitionKey: PartitionKey, now: Instant,
-        until end: Instant
+        audit: RangeOrder?, now: Instant, until end: Instant
     ) -> [RangeOrder] {
         var orders: [RangeOrder] = []
         if machine == .onDisk, rules.confinement == nil,
@@ -164,7 +196,7 @@ extension Group {
         {
             orders.append(.confine(part))
         }
-        if hasAudit, auditLevel < .current { orders.append(.auditPartitions(partitionKey)) }
+        if let audit { orders.append(audit) }
         guard !orders.isEmpty, now >= worker.nextConfinement || raft.term != worker.confinementTerm
         else { return [] }
         postponeConfinement(until: end)
@@ -173,14 +205,30 @@ extension Group {
 
     /// Applies `RangeOrder.confine`, or one of the audits.
     mutating func restrict(by order: RangeOrder) {
-        if case .confine(let part) = order {
-            rules.confinement = part
-            return
+        switch order {
+        case .confine(let part): rules.confinement = part
+        case .auditPositions(let partitionKey, let isInPlace):
+            if partitionKey.isDeclared, !rules.partitionKey.isDeclared {
+                rules.isDeclaredInPlace = isInPlace || auditLevel != .off
+                rules.partitionKey = partitionKey
+            }
+            raiseAudit(to: .positions)
+        case .auditPartitions(let partitionKey):
+            // A group that has audited commands keeps the declaration by which it has judged them.
+            if auditLevel == .off { rules.partitionKey = partitionKey }
+            raiseAudit(to: .partitions)
+        default: applyOldAudit(order)
         }
-        guard case .auditPartitions(let partitionKey) = order else { return applyOldAudit(order) }
-        // A group that has audited commands keeps the declaration by which it has judged them.
-        if auditLevel == .off { rules.partitionKey = partitionKey }
-        raiseAudit(to: .partitions)
+    }
+
+    /// Whether a program with this declaration may apply the group's entries. Those are judged by the
+    /// declaration in the log, so it is enough that the program wouldn't contradict that one.
+    func admits(_ declared: PartitionKey) -> Bool {
+        let rules: GroupRules = rules
+        guard rules.auditLevel != .off, declared != rules.partitionKey else { return true }
+        guard declared.isDeclared else { return rules.isDeclaredInPlace }
+        return !rules.partitionKey.isDeclared
+            && declared.canBeDeclared(inPlaceOn: knownKeys?.placement ?? .key)
     }
 
     mutating func raiseAudit(to level: AuditLevel) {

@@ -170,11 +170,27 @@ extension Engine {
         ofMachine given: String, _ stamps: HandOverClocks?, by slot: GroupSlot, now: Instant
     ) -> Completion.Refusal? {
         let machine = checks.machine(slot)
-        guard machine.isEmpty || given.isEmpty || machine == given else { return .malformed }
+        guard
+            machine.isEmpty || given.isEmpty || machine == given
+                || given == machineName(of: slot, isReceiver: true)
+        else { return .malformed }
         guard var clocks = stamps else { return nil }
         clocks.receiver = time(of: slot, now: now)
         return clocks.cutsShort(receiverHasDeadlines: groups[slot].deadline != .never)
             ? .clocksDiffer : nil
+    }
+
+    /// The group's type of machine, with its partition key if that was declared in place. The locks of a
+    /// declared group need the declaration, so they must not reach a group whose leader's program lacks it.
+    ///
+    /// - Parameter isReceiver: Such a group's leader logs its program's declaration before the keys arrive.
+    private func machineName(of slot: GroupSlot, isReceiver: Bool = false) -> String {
+        let (name, rules): (String, GroupRules) = (checks.machine(slot), groups[slot].rules)
+        guard isReceiver || rules.isDeclaredInPlace else { return name }
+        let declared: PartitionKey =
+            rules.partitionKey.isDeclared
+            ? rules.partitionKey : checks.partitionKey(slot) ?? .undeclared
+        return String(decoding: name.utf8.prefix(100), as: UTF8.self) + " \(declared.code)"
     }
 
     /// Why a group would refuse another one's keys each time, as far as this node's replicas tell. Ask
@@ -189,7 +205,7 @@ extension Engine {
         {
             stamps = nil
         }
-        return rejection(ofMachine: checks.machine(from), stamps, by: to, now: now).map(
+        return rejection(ofMachine: machineName(of: from), stamps, by: to, now: now).map(
             KeyChange.reason)
     }
 
@@ -255,7 +271,7 @@ extension Engine {
                 order = .absorb(
                     .init(
                         id: outgoing.id, part: outgoing.part, stream: stream, pieceCount: count,
-                        version: outgoing.version, machine: checks.machine(slot),
+                        version: outgoing.version, machine: machineName(of: slot),
                         epoch: outgoing.receiverEpoch,
                         clocks: clocks(
                             ofGiver: slot, mayHaveDeadlines: handOvers.mayHaveDeadlines(next.giver),

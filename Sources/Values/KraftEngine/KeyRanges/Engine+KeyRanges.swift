@@ -111,7 +111,8 @@ extension Engine {
         try groups[slot].checkMove(by: order)
         switch order {
         case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
-        case .confine, .audit, .auditFootprints, .auditPartitions: groups[slot].restrict(by: order)
+        case .confine, .audit, .auditFootprints, .auditPartitions, .auditPositions:
+            groups[slot].restrict(by: order)
         case .keepNamedTimes: groups[slot].rules.keepsNamedTimes = true
         case .jump(let time, let milliseconds):
             var expiredCount: UInt64 = 0

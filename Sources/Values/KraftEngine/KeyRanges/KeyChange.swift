@@ -50,7 +50,8 @@ extension KeyChange {
                     outgoing.part, from: outgoing.receiver, reason: KeyChange.reason(refusal))
             }
         case .own, .raise, .piece, .decline, .restore, .confine, .audit, .auditFootprints,
-            .auditPartitions, .skip, .reassign, .retireGivers, .keepNamedTimes, .jump:
+            .auditPartitions, .auditPositions, .skip, .reassign, .retireGivers, .keepNamedTimes,
+            .jump:
             return nil
         }
     }

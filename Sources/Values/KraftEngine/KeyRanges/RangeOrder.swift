@@ -58,6 +58,8 @@ enum RangeOrder: Hashable {
     case auditFootprints
     /// Sets `AuditLevel.partitions` and the partition key, which may be undeclared.
     case auditPartitions(PartitionKey)
+    /// Sets `AuditLevel.positions`, and the partition key unless the group has one.
+    case auditPositions(PartitionKey, isInPlace: Bool)
 
     /// Sets `GroupRules.keepsNamedTimes`.
     case keepNamedTimes
@@ -101,7 +103,7 @@ extension RangeOrder: BinaryCodable {
         case split, safe, give, piece, absorb, decline, settle, absorbWithClocks, raise
         case confine, skip, reassign, splitKeepingKinds, audit
         case restore = 16
-        case auditFootprints, auditPartitions, retireGivers, keepNamedTimes, jump
+        case auditFootprints, auditPartitions, retireGivers, keepNamedTimes, jump, auditPositions
     }
 
     static func isPiece(_ order: UnsafeRawBufferPointer) -> Bool {
@@ -111,6 +113,7 @@ extension RangeOrder: BinaryCodable {
     static func isAudit(_ order: UnsafeRawBufferPointer) -> Bool {
         order.first == Kind.audit.rawValue || order.first == Kind.auditFootprints.rawValue
             || order.first == Kind.auditPartitions.rawValue
+            || order.first == Kind.auditPositions.rawValue
     }
 
     static func isRestriction(_ order: UnsafeRawBufferPointer) -> Bool {
@@ -147,6 +150,10 @@ extension RangeOrder: BinaryCodable {
         case .auditPartitions(let partitionKey):
             writer.write(Kind.auditPartitions.rawValue)
             partitionKey.encode(into: &writer)
+        case .auditPositions(let partitionKey, let isInPlace):
+            writer.write(Kind.auditPositions.rawValue)
+            partitionKey.encode(into: &writer)
+            writer.write(UInt8(isInPlace ? 1 : 0))
         case .keepNamedTimes: writer.write(Kind.keepNamedTimes.rawValue)
         case .jump(let time, let milliseconds):
             writer.write(Kind.jump.rawValue)
@@ -206,6 +213,9 @@ extension RangeOrder: BinaryCodable {
         case .audit: self = .audit
         case .auditFootprints: self = .auditFootprints
         case .auditPartitions: self = .auditPartitions(try PartitionKey(from: &reader))
+        case .auditPositions:
+            self = .auditPositions(
+                try PartitionKey(from: &reader), isInPlace: try reader.readFlag())
         case .keepNamedTimes: self = .keepNamedTimes
         case .jump:
             let time = GroupTime(milliseconds: try reader.readNumber())

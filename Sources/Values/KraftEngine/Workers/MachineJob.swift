@@ -80,6 +80,8 @@ struct WorkerState: Equatable {
     var isCopyWanted = false
     /// The keys that the group owns until its log records its key ranges; nil outside keyspaces.
     var firstPart: KeyPart?
+    /// See `Engine.declareInPlace`.
+    var isDeclaredInPlace: Bool = false
     /// When the leader of `confinementTerm` may order the group's restrictions again.
     var nextConfinement = Instant.zero
     var confinementTerm: Term = .zero

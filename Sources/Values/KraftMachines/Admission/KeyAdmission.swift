@@ -29,7 +29,7 @@ package struct KeyAdmission: Sendable {
         case discard(KeyInterval)
     }
 
-    /// What the program declares. A replica halts before it applies entries under another declaration.
+    /// What the group's log declares. The engine keeps it, and tells it with each batch.
     var partitionKey: PartitionKey = .undeclared
     /// The locks, with the decisions. `TransactionalState` changes them.
     package var transactions = TransactionTable()

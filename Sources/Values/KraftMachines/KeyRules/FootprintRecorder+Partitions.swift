@@ -15,6 +15,7 @@ extension FootprintRecorder {
     @inline(never)
     mutating func noteOther(_ key: UnsafeRawBufferPointer, _ use: Footprint.Use) -> Bool {
         let isInside: Bool = isInPartition(key)
+        hasUsedPartition = true
         if !isInside || notesPartition { update { $0.note(key, use) } }
         return isInside || !hasPartition
     }
@@ -38,14 +39,19 @@ extension FootprintRecorder {
             note(range)
             return KeyInterval(start: partition.key, end: partition.key)
         }
+        hasUsedPartition = true
         if notesPartition { note(walked) }
+        if range.end == nil, partitionKey == .wholeKey { _ = noteCount() }
         return walked
     }
 
     /// Notes that the run depends on all records that it sees. Returns their keys, unless it sees all.
     mutating func noteCount() -> KeyInterval? {
         let seen: KeyInterval? = partition?.interval
-        if seen == nil || notesPartition { update { $0.noteCount(of: seen ?? .all) } }
+        hasUsedPartition = true
+        if seen == nil || notesPartition || partitionKey == .wholeKey {
+            update { $0.noteCount(of: seen ?? .all) }
+        }
         return seen
     }
 

@@ -17,6 +17,16 @@ package struct FootprintRecorder {
     /// Whether accesses to that partition are noted. Only locks need them, so they are left out while
     /// no call must wait.
     package var notesPartition: Bool = true
+    /// Whether they are needed in any case, because the partition may be divided among groups.
+    var mayHaveDividedPartition: Bool = false
+    /// Whether such an access was left out.
+    var hasUsedPartition: Bool = false
+
+    @inline(__always)
+    mutating func follow(_ ownership: borrowing KeyOwnership) {
+        partitionKey = ownership.partitionKey
+        mayHaveDividedPartition = ownership.dividesPartitions
+    }
 
     /// Nil unless the program's code is running, and is going to be judged.
     package fileprivate(set) static var current: UnsafeMutablePointer<FootprintRecorder>? {

@@ -14,15 +14,13 @@ package final class KeyAudit: @unchecked Sendable {
 
     // Exclusivity is unchecked, because accesses can't overlap and each write makes several.
     @exclusivity(unchecked) var ownership: KeyOwnership {
-        didSet { recorder.pointee.partitionKey = ownership.partitionKey }
+        didSet { recorder.pointee.follow(ownership) }
     }
     @exclusivity(unchecked) var rule = KeyRule()
     /// Nil if no call must wait. It is set only while commands run, so that it isn't copied when it changes.
     @exclusivity(unchecked) var admission: KeyAdmission?
-    /// What the commands that were kept have written together.
+    /// What the old entries that were kept have written together.
     @exclusivity(unchecked) var links: KeyLinks?
-    /// The most severe use of keys by the runs so far.
-    @exclusivity(unchecked) var keyUse: KeyUse?
     /// The verdict on the last run, unless that was allowed.
     @exclusivity(unchecked) var rejection: KeyRule.Verdict?
     /// What the commands of a transaction have used besides their keys. Nil outside of one.
@@ -44,8 +42,8 @@ package final class KeyAudit: @unchecked Sendable {
 
     package init(_ ownership: KeyOwnership) {
         self.ownership = ownership
-        recorder.initialize(
-            to: FootprintRecorder(lendsObjects: true, partitionKey: ownership.partitionKey))
+        recorder.initialize(to: FootprintRecorder(lendsObjects: true))
+        recorder.pointee.follow(ownership)
     }
 
     deinit { recorder.deinitialize(count: 1).deallocate() }
@@ -89,7 +87,9 @@ package final class KeyAudit: @unchecked Sendable {
         guard ownKey?.elementsEqual(key) != true else { return }
         guard !judgesOnlyWrites else { return judgeWrite(to: key, isDeletion: isDeletion) }
         recorder.pointee.note(key, isDeletion ? .deleted : .stored)
-        if !isDeletion, !ownership.partitionKey.isDeclared { link(key) }
+        if !isDeletion, ownership.auditLevel < .positions, !ownership.partitionKey.isDeclared {
+            link(key)
+        }
     }
 
     func link(_ key: UnsafeRawBufferPointer) {
@@ -109,7 +109,6 @@ package final class KeyAudit: @unchecked Sendable {
     package func endFailedRun(checksBorders: Bool) throws(Violation) {
         blockedWrites = nil
         hasPut = false
-        if !checksBorders { note(.refusal("the command writes a row that another group owns")) }
         let binding: KeyBinding? = rule.binding
         defer { rule.binding = binding }
         if !judgesOnlyWrites { try judgeFootprint(checksBorders: checksBorders) }
@@ -127,7 +126,6 @@ package final class KeyAudit: @unchecked Sendable {
         let verdict: KeyRule.Verdict =
             admission?.verdict(on: footprint, by: caller, under: rule, behind: dueKeys)
             ?? rule.verdict(on: footprint, by: caller)
-        if let use = rule.keyUse(in: footprint, of: caller, after: verdict) { note(use) }
         if case .allowed(let added) = verdict {
             if let added { rule.binding = added.union(rule.binding) }
             return
@@ -136,8 +134,6 @@ package final class KeyAudit: @unchecked Sendable {
         if case .refused(let reason) = verdict { throw .refused(reason) }
         throw .locked
     }
-
-    private func note(_ use: KeyUse) { if use.severity > keyUse?.severity ?? 0 { keyUse = use } }
 
     package static func quoted(_ key: some Collection<UInt8>) -> String {
         String(decoding: key.prefix(100), as: UTF8.self).debugDescription

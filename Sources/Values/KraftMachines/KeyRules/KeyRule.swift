@@ -6,7 +6,7 @@ package struct KeyRule {
     package enum Caller {
         case command(key: [UInt8])
         case query(key: [UInt8])
-        /// Runs in each group, and links nothing.
+        /// Runs in each group.
         case deadline
 
         var key: [UInt8]? {
@@ -18,7 +18,7 @@ package struct KeyRule {
     }
 
     package enum Verdict {
-        /// The run counts. A binding says what it adds to the group's links.
+        /// The run counts. Only an old entry has a binding, which says what it adds to the group's links.
         case allowed(KeyBinding?)
         /// The run is undone, and repeated once these keys are free. Only `KeyAdmission` says this.
         case waits(KeySet)
@@ -30,7 +30,7 @@ package struct KeyRule {
     var owned: KeyPart?
     /// Undeclared for a query to all groups too, which sees the whole group even if it has a key.
     var partitionKey: PartitionKey = .undeclared
-    /// What the group has linked so far.
+    /// What the group's old entries have linked so far.
     var binding: KeyBinding?
     /// What it had linked before splits were forced through those keys.
     var partedLinks: KeyLinks?
@@ -45,11 +45,17 @@ package struct KeyRule {
         if let key = footprint.unreadableKey {
             return .refused(UnreadableRecords.refusal(toRead: key))
         }
-        if partitionKey.isDeclared, let key = caller.key {
-            return verdict(on: footprint, in: partitionKey.partition(of: key))
+        // A partition counts also if borders don't.
+        guard let owned = owned ?? (partitionKey.isDeclared ? KeyPart(allOf: .key) : nil) else {
+            return .allowed(nil)
         }
-        guard let owned, owned.canLookUpKeys else { return .allowed(nil) }
-        guard !partitionKey.isDeclared else { return verdict(onAdvance: footprint, in: owned) }
-        return verdict(byLinks: footprint, of: caller, in: owned)
+        if level < .positions, !partitionKey.isDeclared {
+            return owned.canLookUpKeys
+                ? verdict(byLinks: footprint, of: caller, in: owned) : .allowed(nil)
+        }
+        guard let key = caller.key else {
+            return owned.canLookUpKeys ? verdict(onAdvance: footprint, in: owned) : .allowed(nil)
+        }
+        return verdict(on: footprint, in: KeyScope(of: key, under: partitionKey, in: owned))
     }
 }

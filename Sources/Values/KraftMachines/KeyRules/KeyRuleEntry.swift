@@ -3,7 +3,7 @@
 ///
 /// Its bytes are `TransactionMark`, the byte 65, and this value.
 package enum KeyRuleEntry: Codable, BinaryCodable {
-    /// Keeps the keys of a query together.
+    /// Only old entries have this. It keeps the keys of a query together.
     case link(KeyBinding)
     /// See `Reservations`.
     case reserve(KeySet, id: UInt64)

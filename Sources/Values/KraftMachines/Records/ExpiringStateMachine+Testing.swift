@@ -16,7 +16,7 @@ extension ExpiringStateMachine {
         until end: GroupTime, from context: ApplyContext = ApplyContext(index: LogIndex(1))
     ) throws(KraftError) {
         if let fault = Self.expiryFault { throw KraftError(.badRequest, fault) }
-        let ownership = KeyOwnership(allKeysUnder: try Self.checkedPartitionKey())
+        let ownership: KeyOwnership = try Self.ownershipWithoutGroup()
         var group = TransactionalMachine(self, atStep: context.stage.step)
         defer { self = group.machine }
         var (context, count): (ApplyContext, Int) = (context, 0)

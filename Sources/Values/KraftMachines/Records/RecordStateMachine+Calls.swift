@@ -7,13 +7,14 @@ extension RecordStateMachine {
     ///
     /// - Returns: The reply of `apply`.
     /// - Throws: What `apply` throws, or `badRequest` if the command uses another partition than its own.
+    ///   Without a partition key, it may use only its own key, and those with the same `{tag}` or position.
     ///   The records stay as they were then.
     public mutating func applyInPartition(
         _ command: Command, at context: ApplyContext = ApplyContext(index: LogIndex(1))
     ) throws -> Reply {
         let log = RecordUndoLog()
         defer { log.end() }
-        log.audit(KeyOwnership(allKeysUnder: try Self.checkedPartitionKey()))
+        log.audit(try Self.ownershipWithoutGroup())
         do { return try run(command, at: context, judgedBy: log).get() } catch {
             guard case KeyAudit.Violation.refused(let reason) = error else { throw error }
             throw KraftError(.badRequest, reason)
@@ -26,7 +27,8 @@ extension RecordStateMachine {
     public func answerInPartition(_ query: Query, at now: GroupTime = .zero) throws(KraftError)
         -> Answer
     {
-        let rule = KeyRule(partitionKey: try Self.checkedPartitionKey())
+        let rule = KeyRule(
+            owned: try Self.ownershipWithoutGroup().part, partitionKey: Self.partitionKey)
         guard let key: [UInt8] = (Self.key(of: query) as CommandKey?)?.keyBytes else {
             return answer(query, at: now)
         }
@@ -49,9 +51,9 @@ extension RecordStateMachine {
         return answer
     }
 
-    static func checkedPartitionKey() throws(KraftError) -> PartitionKey {
+    static func ownershipWithoutGroup() throws(KraftError) -> KeyOwnership {
         if let fault = partitionKey.fault { throw KraftError(.badRequest, fault) }
-        return partitionKey
+        return KeyOwnership(allKeysOf: self)
     }
 
     /// Runs a command, and undoes it if it throws or the log's audit objects.

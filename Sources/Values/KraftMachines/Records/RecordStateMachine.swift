@@ -4,8 +4,8 @@ import KraftRouting
 /// `apply` and `answer`. Snapshots, the digest, the size, splits, merges and transactions come from
 /// the records.
 ///
-/// A command or query may use all keys of its partition, if the machine declares a `PartitionKey`.
-/// It waits for the locks on the keys that it uses: see docs/guides/choosing-keys.md. `apply` may
+/// A command or query uses its own key, or all keys of its partition if the machine declares a
+/// `PartitionKey`. It waits for the locks on the keys that it uses: see docs/guides/choosing-keys.md. `apply` may
 /// throw, which undoes the command. The machine must be a struct. Its other properties must be
 /// constants, because they are neither stored nor sent to other nodes.
 ///
@@ -80,12 +80,11 @@ extension RecordStateMachine {
         guard try pieces.next() == nil else { throw ByteReader.Malformed() }
     }
 
-    /// Applies a transaction's command. Returns nil if the command throws, or uses a record that it
-    /// may not use.
+    /// Applies a transaction's command in a group without a partition key. Returns nil if the command
+    /// throws, or uses another record than its own.
     @inlinable
     public mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
     {
-        if Self.declaresPartitions { return try? applyInPartition(command, at: context) }
         RecordStorage.makeUnique(&records.storage)
         let watch: RecordWatch = (Self.key(of: command) as CommandKey).withKeyBytes {
             records.storage.beginWatch(allowing: $0)

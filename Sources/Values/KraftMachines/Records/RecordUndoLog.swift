@@ -64,7 +64,9 @@ final class RecordUndoLog {
     func beginRun(_ tracker: RecordTracker, expires: Bool, hasLocks: Bool) {
         self.tracker = tracker
         (self.expires, self.hasLocks) = (expires, hasLocks)
-        recorder?.pointee.notesPartition = hasLocks
+        if let recorder {
+            recorder.pointee.notesPartition = hasLocks || recorder.pointee.mayHaveDividedPartition
+        }
         if hasLocks { audit?.rejection = nil }
     }
 
@@ -237,7 +239,7 @@ final class RecordUndoLog {
 
     /// Settles a command, and replaces its reply if it is undone.
     func settle(_ records: inout RecordStorage, _ replies: inout ReplyBuffer) {
-        // A command that throws links nothing, or one mistyped key could end all splits.
+        // An old entry that throws links nothing.
         let isThrown: Bool = replies.count > 0 && replies.isRefusal(replies.count - 1)
         let binding: KeyBinding? = isThrown ? audit?.rule.binding : nil
         defer { if isThrown { audit?.rule.binding = binding } }

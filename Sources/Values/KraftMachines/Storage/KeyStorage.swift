@@ -54,7 +54,7 @@ protocol KeyStorage<Machine>: AnyObject, Sendable {
     // MARK: Transactions
 
     /// Whether an audit sees what a transaction's commands write. If not, each counts as writing its key.
-    var auditsTransactions: Bool { get }
+    func auditsTransactions(under partitionKey: PartitionKey) -> Bool
 
     /// See `TransactionalState`.
     func attempt(

@@ -59,6 +59,13 @@ extension KeyedStateMachine {
     /// Takes a key out of this copy, and returns its snapshot.
     mutating func packBySplitting(_ key: KeyBytes) -> [UInt8] { split(off: [key.bytes]).packed() }
 
+    /// Takes all keys out of this copy, and returns whether there were any. It compares sizes, because equal
+    /// states may be packed in different orders.
+    mutating func removeAnyKeys() -> Bool {
+        let emptySizeBytes: Int = split(off: []).packed().count
+        return split(off: KeyPart(allOf: .key)).packed().count > emptySizeBytes
+    }
+
     /// Replaces each key's state by the snapshot in its change.
     mutating func commitBySplitting(_ changes: [TransactionResult.Change]) {
         var old: Self = split(off: changes.map(\.key.bytes))

@@ -25,7 +25,7 @@ final class PlainKeyStorage<Machine: KeyedStateMachine>: KeyStorage {
 
     // MARK: Transactions
 
-    var auditsTransactions: Bool { false }
+    func auditsTransactions(under partitionKey: PartitionKey) -> Bool { false }
 
     func attempt(
         _ share: Transaction, at context: ApplyContext, in machine: inout Machine,
@@ -43,10 +43,14 @@ final class PlainKeyStorage<Machine: KeyedStateMachine>: KeyStorage {
             let replies: [[UInt8]] = try copy.tryCommands(of: share, at: context.at(state.stage)) {
                 _, _ in nil
             }
-            return .success(
-                try TransactionResult(replies: replies, keys: keys, at: context) {
-                    copy.packBySplitting($0)
-                })
+            let result = try TransactionResult(replies: replies, keys: keys, at: context) {
+                copy.packBySplitting($0)
+            }
+            // No lock has what is left in the copy, so the commit would lose it.
+            if state.level >= .positions, Machine.traits.builtIn == nil, copy.removeAnyKeys() {
+                throw .otherRecord
+            }
+            return .success(result)
         } catch { return .failure(error) }
     }
 

@@ -128,10 +128,10 @@ extension RecordKeyStorage {
             log.hasDefaultBatch = false
         } else if log.hasDefaultBatch {
             group.state.cache.hasDefaultBatch = true
-        } else if isJudged, mayHaveOwnBatch, group.state.partitionKey.isDeclared,
+        } else if isJudged, mayHaveOwnBatch, group.state.hasScopes,
             !group.mustWait(command: entry.bytes)
         {
-            // Only the default batch keeps a command in its partition, so this run doesn't count.
+            // Only the default batch keeps a command in its scope, so this run doesn't count.
             group.state.cache.avoidsOwnBatch = true
             group.machine.withRecords { log.undo(&$0) }
             replies.removeLast()

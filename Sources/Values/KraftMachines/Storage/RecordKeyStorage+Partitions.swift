@@ -16,7 +16,10 @@ extension RecordKeyStorage {
         copy.records = Records(RecordStorage(original.tree.copy(), unreadable: original.unreadable))
 
         let log = RecordUndoLog()
-        log.audit(KeyOwnership(allKeysUnder: state.partitionKey))
+        log.audit(
+            KeyOwnership(
+                part: state.dividingKeys ?? KeyPart(allOf: .key), isEnforced: true,
+                auditLevel: state.level, partitionKey: state.partitionKey))
         guard let audit = log.audit else { preconditionFailure("the log has an ownership") }
         log.target = target(at: state.program.step)
         // The commit decodes the records, and must not fail.

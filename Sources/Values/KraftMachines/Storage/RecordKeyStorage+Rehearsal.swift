@@ -15,7 +15,7 @@ extension RecordKeyStorage {
 
         let log = RecordUndoLog()
         defer { log.end() }
-        log.audit(KeyOwnership(allKeysUnder: state.partitionKey))
+        log.audit(KeyOwnership(allKeysOf: Machine.self))
         log.target = target(at: state.program.step)
         log.audit?.shareReads = []
         // A write that changes nothing is in no footprint. Letting it pass would reveal the key's value.

@@ -1,9 +1,11 @@
+import KraftRouting
+
 /// Tries a transaction's commands on a copy of their records. A lock has the key's next record, as a snapshot.
 ///
 /// The records are copied directly, unless the program has its own way to split, absorb or save them. Then
 /// that way must be taken, as `PlainKeyStorage` does.
 extension RecordKeyStorage {
-    var auditsTransactions: Bool { Machine.partitionKey.isDeclared }
+    func auditsTransactions(under partitionKey: PartitionKey) -> Bool { partitionKey.isDeclared }
 
     func attempt(
         _ share: Transaction, at context: ApplyContext, in machine: inout Machine,

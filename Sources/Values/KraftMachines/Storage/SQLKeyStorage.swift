@@ -42,7 +42,7 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
 
     // MARK: Transactions
 
-    var auditsTransactions: Bool { true }
+    func auditsTransactions(under partitionKey: PartitionKey) -> Bool { true }
 
     func attempt(
         _ share: Transaction, at context: ApplyContext, in machine: inout Machine,

@@ -2,10 +2,9 @@ import KraftRouting
 
 /// Tells a node what a keyed group has learned about the keys that its calls use, for splits and health.
 package protocol AuditedState: StateMachine {
-    /// Which borders would part keys that are used together.
-    var links: KeyLinks? { get }
-    /// Two such keys, quoted. Empty if only old entries have linked keys.
-    var linkedKeys: [String] { get }
+    /// Nil unless old entries have used keys of different positions together. Then it has two such keys,
+    /// quoted, if those are recorded.
+    var linkedKeys: [String]? { get }
     /// Why the group's `advance` is being undone; nil unless it is refused.
     var advanceRefusal: String? { get }
     /// The first key whose record can't be decoded; nil if none has been set aside.
@@ -16,10 +15,10 @@ package protocol AuditedState: StateMachine {
     /// What gives a command its turn at a later attempt; nil unless it has met a lock on other keys.
     func reservation(for command: [UInt8]) -> KeyRuleEntry?
 
-    /// Replaces the observer of this machine and of its later copies.
-    mutating func reportKeyUse(to observer: @escaping KeyUse.Observer)
+    /// Takes the rules of the next batch. A batch for a feed brings them along.
+    mutating func follow(_ ownership: KeyOwnership?)
 
-    /// Frees a half of a split for automatic splits, if the split has parted linked keys.
+    /// Frees a half of a split from the links of old entries, if the split has parted linked keys.
     ///
     /// - Parameter owned: The keys of both halves.
     mutating func forgetLinks(partedBy part: KeyPart, of owned: KeyPart)

@@ -67,13 +67,13 @@ package final class MachineTraits: @unchecked Sendable {
         audited != nil && (isRelational || program.records != nil && program.builtIn == nil)
     }
 
-    /// Whether the machine's author is told of calls that would need a partition key.
-    package var reportsKeyUse: Bool {
+    /// Whether calls are kept to the positions of their keys, because the program declares no partition key.
+    package var isBoundByPositions: Bool {
         isAudited && program.builtIn == nil && !partitionKey.isDeclared
     }
 
-    /// Whether a command may use any key of its group, and a run on a copy shows which ones.
-    package var rehearsesCommands: Bool { reportsKeyUse && hasCheapCopies }
+    /// Whether a command may use keys that begin otherwise than its own, and a run on a copy shows which ones.
+    package var rehearsesCommands: Bool { isBoundByPositions && hasCheapCopies }
 
     /// Whether a wrapper can see which keys the machine changes, and should note them.
     private var showsChanges: Bool {

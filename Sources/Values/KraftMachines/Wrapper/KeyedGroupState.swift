@@ -16,28 +16,39 @@ struct KeyedGroupState: Sendable {
     var cache = StorageCache()
     /// Set while a storage judges a batch by its footprints, and runs its deadlines itself.
     var isInJudgedBatch: Bool = false
-    /// Nil unless a node wants to hear how the calls use their keys.
-    var keyUseObserver: KeyUse.Observer?
+    /// That of the entries which are being applied. The engine keeps it, and tells it with each batch.
+    private(set) var level: AuditLevel = .current
+    /// The group's keys; nil unless they may include only a part of some partition.
+    private(set) var dividingKeys: KeyPart?
+    /// What the program declares. It holds for queries and splits at once, and for commands when it is logged.
+    let declaration: PartitionKey
     private let firstStage: MigrationStage
 
     init(of machine: (some StateMachine).Type) {
         firstStage = MigrationStage(of: machine)
-        admission.partitionKey = machine.traits.partitionKey
+        declaration = machine.traits.partitionKey
+        admission.partitionKey = declaration
     }
 
+    /// What commands are judged by.
     var partitionKey: PartitionKey { admission.partitionKey }
+
+    /// Whether each command is kept in its `KeyScope`.
+    var hasScopes: Bool { level >= .positions || partitionKey.isDeclared }
+
+    /// Takes the rules of the next batch from the log, so that old entries replay as they did.
+    @inline(__always)
+    mutating func follow(_ ownership: KeyOwnership?) {
+        level = ownership?.auditLevel ?? .off
+        admission.partitionKey = ownership?.partitionKey ?? .undeclared
+        if dividingKeys != nil { dividingKeys = nil }
+        if ownership?.dividesPartitions == true { dividingKeys = ownership?.part }
+        if level >= .positions { program.dropLinks() }
+    }
 
     /// The rule for a query. Nil keys stand for a query that sees the whole group.
     func rule(owning owned: KeyPart?) -> KeyRule {
-        KeyRule(
-            owned: owned, partitionKey: owned == nil ? .undeclared : partitionKey,
-            binding: program.binding)
-    }
-
-    /// Nil with a partition key, although a restore may have brought links along.
-    var links: KeyLinks? {
-        guard !partitionKey.isDeclared else { return nil }
-        return program.binding?.links.union(program.links) ?? program.links
+        KeyRule(owned: owned, partitionKey: owned == nil ? .undeclared : declaration)
     }
 
     /// What `ApplyContext.hasMigrated` answers from.
@@ -65,14 +76,10 @@ struct KeyedGroupState: Sendable {
             if audit.links != nil { program.links = audit.links.take()?.union(program.links) }
             if audit.rule.binding != nil { program.binding = audit.rule.binding.take() }
             if program.partedLinks != nil { audit.rule.partedLinks = nil }
-            if audit.keyUse != nil { report(audit.keyUse.take()) }
             if isContended { audit.admission = nil }
         }
         return body()
     }
-
-    @inline(never)
-    func report(_ use: KeyUse?) { if let use { keyUseObserver?(use) } }
 
     // MARK: Parts
 
@@ -83,16 +90,6 @@ struct KeyedGroupState: Sendable {
         return other
     }
 
-    /// Forgets all links if this split has parted some, which takes force. They can't be told apart, and
-    /// would prevent automatic splits for good. Calls that still use several keys link them again.
-    mutating func forgetLinks(partedBy part: KeyPart, of owned: KeyPart) {
-        guard links?.rejection(toParting: part, of: owned) != nil else { return }
-        if let parted = program.binding.take()?.links {
-            program.partedLinks = parted.union(program.partedLinks)
-        }
-        program.links = nil
-    }
-
     /// Call it after the storage has absorbed the part's keys, and has taken the part's migrations.
     ///
     /// - Parameter valueKind: That of the group's values.
@@ -101,11 +98,7 @@ struct KeyedGroupState: Sendable {
         admission.absorb(part.admission)
         if part.program.recordKind != nil { program.recordKind = valueKind }
         if part.program.checksWrites != nil { program.checksWrites = true }
-        if let links = part.program.links { program.links = links.union(program.links) }
-        if let binding = part.program.binding { program.binding = binding.union(program.binding) }
-        if let parted = part.program.partedLinks {
-            program.partedLinks = parted.union(program.partedLinks)
-        }
+        program.absorbLinks(of: part.program)
     }
 
     // MARK: Bytes

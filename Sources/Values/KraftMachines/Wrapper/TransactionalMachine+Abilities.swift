@@ -8,6 +8,7 @@ extension TransactionalMachine: KeyspaceState {
         _ batch: CommittedBatch, after advance: ApplyContext?, auditing ownership: KeyOwnership?,
         replies: inout ReplyBuffer, noting log: ChangeLog
     ) {
+        state.follow(ownership)
         storage.apply(
             batch, after: advance, auditing: ownership, to: &self, replies: &replies, noting: log)
     }
@@ -41,18 +42,13 @@ extension TransactionalMachine: MachineWrapper {
 }
 
 extension TransactionalMachine: AuditedState {
-    package var links: KeyLinks? { state.links }
-    /// The share of `links` that comes from writes.
-    package var writtenLinks: KeyLinks? { state.program.links }
-    package var linkedKeys: [String] { state.program.binding?.keys ?? [] }
+    package var linkedKeys: [String]? { state.program.linkedKeys }
     package var unreadableKey: [UInt8]? { storage.unreadableKey(in: machine) }
 
-    package mutating func forgetLinks(partedBy part: KeyPart, of owned: KeyPart) {
-        state.forgetLinks(partedBy: part, of: owned)
-    }
+    package mutating func follow(_ ownership: KeyOwnership?) { state.follow(ownership) }
 
-    package mutating func reportKeyUse(to observer: @escaping KeyUse.Observer) {
-        state.keyUseObserver = observer
+    package mutating func forgetLinks(partedBy part: KeyPart, of owned: KeyPart) {
+        state.program.forgetLinks(partedBy: part, of: owned)
     }
 
     package var advanceRefusal: String? {

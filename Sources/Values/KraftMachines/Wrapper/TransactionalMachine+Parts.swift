@@ -63,20 +63,20 @@ extension TransactionalMachine {
 
     package var stateSize: StateSize? { machine.stateSize }
 
-    /// A key at which to split. It divides no partition, and parts no linked keys.
+    /// A key at which to split. It divides no partition, and there is none while keys are linked.
     package func middle(of part: KeyPart) -> [UInt8]? {
-        if let links { return links.middle(of: borders(in: part, every: 1), in: part) }
+        guard linkedKeys == nil, !state.declaration.isWholeKeyspace else { return nil }
         let middle: [UInt8]? = machine.middle(of: forSampling(part))
-        return middle.flatMap { state.partitionKey.borders(near: [$0], in: part).first }
+        return middle.flatMap { state.declaration.borders(near: [$0], in: part).first }
     }
 
     package func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
         let borders: [[UInt8]] = machine.borders(in: forSampling(part), every: byteCount)
-        return state.partitionKey.borders(near: borders, in: part)
+        return state.declaration.borders(near: borders, in: part)
     }
 
     private func forSampling(_ part: KeyPart) -> KeyPart {
-        withKeyFunction(part).with(partitionKey: state.partitionKey)
+        withKeyFunction(part).with(partitionKey: state.declaration)
     }
 
     /// A part comes from the log. If the program has its own function for placing keys, the part needs that

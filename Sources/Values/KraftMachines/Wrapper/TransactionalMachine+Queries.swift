@@ -23,10 +23,8 @@ extension TransactionalMachine {
 
     package enum Answer: Sendable {
         case own(Machine.Answer)
-        /// The answer holds, but the group must learn to keep the query's keys together.
-        case unlinked(Machine.Answer, KeyBinding)
-        /// The answer to a query that `wantsReport`. The binding is that of `unlinked`.
-        case reported(Machine.Answer, ReadReport, KeyBinding?)
+        /// The answer to a query that `wantsReport`.
+        case reported(Machine.Answer, ReadReport)
         /// A transaction locked one of the query's keys at this index, and may already be
         /// committed. Retry soon, with that as `lastLock`.
         case locked(LogIndex)
@@ -70,23 +68,13 @@ extension TransactionalMachine {
             defer { recorder.stop() }
             return machine.answer(query, at: now)
         }
-        var recorder = FootprintRecorder(partitionKey: state.partitionKey, notesPartition: false)
+        var recorder = FootprintRecorder(partitionKey: state.declaration, notesPartition: false)
         defer {
-            if let footprint = recorder.footprint {
-                isAllowed = allows(footprint, on: key, owned())
+            if recorder.footprint != nil || recorder.hasUsedPartition {
+                isAllowed = state.allows(recorder.footprint, on: key, owned())
             }
         }
         return run(&recorder, key)
-    }
-
-    @inline(never)
-    private func allows(_ footprint: Footprint, on key: [UInt8], _ owned: KeyPart?) -> Bool {
-        let rule = KeyRule(
-            owned: owned, partitionKey: state.partitionKey, binding: state.program.binding)
-        let verdict: KeyRule.Verdict = rule.verdict(on: footprint, by: .query(key: key))
-        guard case .allowed(nil) = verdict else { return false }
-        state.report(rule.keyUse(in: footprint, of: .query(key: key), after: verdict))
-        return true
     }
 
     /// The attempt whose locks a query passes.
@@ -126,7 +114,6 @@ extension TransactionalMachine {
             FootprintRecorder.record(
                 besides: key == nil ? nil : $0, under: rule.partitionKey, into: &footprint, run)
         }
-        var binding: KeyBinding?
         if let footprint {
             // This comes first, because a refusal would name the keys.
             if let prefixes, !footprint.keySet(with: nil).lies(within: prefixes) {
@@ -137,9 +124,8 @@ extension TransactionalMachine {
             let verdict: KeyRule.Verdict =
                 admission?.verdict(on: footprint, by: caller, under: rule, behind: due)
                 ?? rule.verdict(on: footprint, by: caller)
-            state.report(rule.keyUse(in: footprint, of: caller, after: verdict))
             switch verdict {
-            case .allowed(let found): binding = found
+            case .allowed: break
             case .waits(let keys):
                 return Answer(
                     (admission ?? state.admission).wait(
@@ -147,17 +133,28 @@ extension TransactionalMachine {
             case .refused(let reason): return .refused(reason)
             }
         }
-        guard wantsReport, let key else {
-            return binding.map { .unlinked(answer, $0) } ?? .own(answer)
-        }
+        guard wantsReport, let key else { return .own(answer) }
         guard let keys = footprint?.keySet(with: key), keys != KeySet(keys: [key]) else {
             let protection: ReadReport.Protection = state.admission.protection(
                 ofKey: key, under: attempt, behind: due)
-            return .reported(answer, ReadReport(protection, footprint: []), binding)
+            return .reported(answer, ReadReport(protection, footprint: []))
         }
         let report = ReadReport(
             state.admission.protection(of: keys, under: attempt, behind: due),
             footprint: keys.coarsened.storedBytes)
-        return .reported(answer, report, binding)
+        return .reported(answer, report)
+    }
+}
+
+extension KeyedGroupState {
+    /// Judges a query whose footprint leaves out its partition. False if that takes the whole footprint.
+    @inline(never)
+    fileprivate func allows(_ footprint: Footprint?, on key: [UInt8], _ owned: KeyPart?) -> Bool {
+        guard owned.map(declaration.isDivided) != true else { return false }
+        guard let footprint else { return true }
+        let rule = KeyRule(owned: owned, partitionKey: declaration)
+        return if case .allowed = rule.verdict(on: footprint, by: .query(key: key)) { true } else {
+            false
+        }
     }
 }

@@ -64,7 +64,8 @@ extension TransactionalMachine: TransactionalState {
     private mutating func applyInTurn(_ step: TransactionCommand, at context: ApplyContext)
         -> TransactionReply
     {
-        if !state.admission.sharedLocks.isEmpty, !isSealed, !storage.auditsTransactions,
+        if !state.admission.sharedLocks.isEmpty, !isSealed,
+            !storage.auditsTransactions(under: state.partitionKey),
             !state.admission.admitWrites(of: step, at: context)
         {
             return .locked

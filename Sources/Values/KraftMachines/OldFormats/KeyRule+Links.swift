@@ -1,8 +1,8 @@
 import KraftRouting
 
-/// The rule for a machine that declares no partition key. Its calls may use any keys of their group, so the
-/// group links those keys, and guesses from punctuation which ranges a call needs whole.
-/// docs/undeclared-keys.md has the rule. Its verdicts are part of the format.
+/// The rule of formats 7 and 8 for a machine that declares no partition key. Its commands may use any keys of
+/// their group, so the group links those keys, and guesses from punctuation which ranges a command needs whole.
+/// Queries aren't in the log, so they never follow this rule.
 extension KeyRule {
     func verdict(byLinks footprint: Footprint, of caller: Caller, in owned: KeyPart) -> Verdict {
         if level < .partitions,
@@ -56,26 +56,12 @@ extension KeyRule {
         return switch caller {
         case .command where isInTransaction: .refused("the command \(action): \(remedy)")
         case .command: .refused("the command \(action): use a transaction, or \(remedy)")
-        case .query: .refused("the query \(action): use readAll, or \(remedy)")
+        case .query: preconditionFailure("queries follow the present rule")
         case .deadline: .refused("advance \(action): merge the groups, or \(remedy)")
         }
     }
 
     // MARK: Ranges
-
-    /// Whether a run that is allowed might have seen further records if its group had all keys.
-    func mayMissRecords(_ footprint: Footprint, of caller: Caller, in owned: KeyPart) -> Bool {
-        if footprint.hasCounted { return !owned.hasKeys(seenIn: .all, by: footprint) }
-        let stores: Bool = footprint.stores
-        return footprint.ranges.contains { range in
-            guard !owned.hasKeys(seenIn: range, by: footprint) else { return false }
-            // The rule only guesses where the walk of an open range ends.
-            guard range.end != nil,
-                case .whole = reach(of: range, by: caller, stores: stores, in: owned)
-            else { return true }
-            return false
-        }
-    }
 
     enum Reach {
         /// The run takes whichever records its group has.
@@ -102,19 +88,17 @@ extension KeyRule {
             return .scan
         }
         let prefix = Array(range.commonPrefix)
-        let isQuery: Bool = if case .query = caller { true } else { false }
         let isBelowKey: Bool = KeyRule.isBelow(key, prefix)
         guard owned.placement == .key else {
             if prefix.withUnsafeBytes(owned.placement.hashing.hasTag) {
                 let position: [UInt8] = prefix.withUnsafeBytes(owned.position(ofKey:))
                 return owned.contains(position: position) ? .whole([position]) : .parted
             }
-            guard isBelowKey, isQuery || stores && prefix != key else { return .scan }
+            guard isBelowKey, stores, prefix != key else { return .scan }
             let isWhole: Bool = owned == KeyPart(allOf: owned.placement)
             return isWhole ? .whole([KeyPart.position(of: .max)]) : .parted
         }
-        let isRequired: Bool = isQuery || isBelowKey
-        guard isRequired || stores else { return .scan }
+        guard isBelowKey || stores else { return .scan }
         let border: [UInt8]? = owned.borders.first {
             precedes(range.start, $0) && precedes($0, end)
         }
@@ -124,7 +108,7 @@ extension KeyRule {
         }
         // A write may also clean up a prefix that lies in other groups. It is no such cleanup if the
         // border was forced through linked keys.
-        guard !isRequired else { return .parted }
+        guard !isBelowKey else { return .parted }
         guard let border else { return .cleanupElsewhere }
         return partsLinks(at: border) ? .parted : .scan
     }

@@ -1,12 +1,12 @@
 import KraftDirectory
 import Synchronization
 
-/// Finds the groups that placement would split, but whose partition or linked keys leave no border. Their leader
+/// Finds the groups that placement would split, but whose data leaves no border. Their leader
 /// reports them as indivisible, so that they don't use up placement's few concurrent splits. It also
 /// raises an alert for those that are too large.
 ///
 /// A check samples the keys and may wait for a worker, so it runs beside the node agent's rounds.
-final class LinkWatch: Sendable {
+final class BorderWatch: Sendable {
     private static let checkInterval: Nanoseconds = .seconds(10)
     /// Longer than the pause between two rounds, each of which renews or withdraws the alert.
     private static let alertLifetime: Duration = .seconds(120)
@@ -15,7 +15,8 @@ final class LinkWatch: Sendable {
         let part: KeyPart
         /// `never` during a check.
         var nextCheck: Instant = .zero
-        /// What to raise if the group is too large. Nil if it can be split.
+        var hasBorder: Bool = true
+        /// What to raise if the group is too large.
         var alert: GroupAlert?
     }
 
@@ -42,42 +43,38 @@ final class LinkWatch: Sendable {
         var ended: Set<GroupName> = Set(before.keys)
         for group in candidates where group.isTooLarge {
             guard let alert = after[group.name]?.alert else { continue }
-            kraft.control.alerts.raise(alert, for: LinkWatch.alertLifetime, on: kraft)
+            kraft.control.alerts.raise(alert, for: BorderWatch.alertLifetime, on: kraft)
             ended.remove(group.name)
         }
-        for name in ended {
-            kraft.control.alerts.withdraw(.linkedKeys, of: name)
-            kraft.control.alerts.withdraw(.largePartition, of: name)
-        }
-        return candidates.map(\.name).filter { after[$0]?.alert != nil }
+        for name in ended { kraft.control.alerts.withdraw(.largePartition, of: name) }
+        return candidates.map(\.name).filter { after[$0]?.hasBorder == false }
     }
 
     private func check(_ group: NodeAgent.SplitCandidate, on kraft: any ClusterHost) async {
-        let found: [GroupAlert]? = try? await kraft.adapter(of: group.name)
-            .withMachine(of: group.name) { [$0.alert(ifIndivisible: group)].compactMap(\.self) }
+        let found: (hasBorder: Bool, partition: KeyPartition?)? = try? await kraft.adapter(
+            of: group.name
+        )
+        .withMachine(of: group.name) { $0.findBorder(in: group.part) }
         entries.withLock { entries in
             guard var entry = entries[group.name], entry.part == group.part else { return }
-            if let found { entry.alert = found.first }
-            entry.nextCheck = kraft.agent.now + LinkWatch.checkInterval
+            if let found {
+                entry.hasBorder = found.hasBorder
+                entry.alert = found.partition.map {
+                    GroupAlert(.largePartition, of: group.name, "too much data", in: $0)
+                }
+            }
+            entry.nextCheck = kraft.agent.now + BorderWatch.checkInterval
             entries[group.name] = entry
         }
     }
 }
 
 extension MachineBox {
-    fileprivate func alert(ifIndivisible group: NodeAgent.SplitCandidate) -> GroupAlert? {
-        guard links != nil || traits.partitionKey.isDeclared, middle(of: group.part) == nil else {
-            return nil
-        }
-        guard links != nil else {
-            return mainPartition.map {
-                GroupAlert(.largePartition, of: group.name, "too much data", in: $0)
-            }
-        }
-        let keys: [String] = audited?.linkedKeys ?? []
-        let example: String = keys.isEmpty ? "several keys" : keys.joined(separator: " and ")
-        return GroupAlert(
-            .linkedKeys, of: group.name, "too much data, and linked keys that prevent a split",
-            detail: "one call has used \(example)")
+    /// Whether the group can be split, and otherwise the partition that has its data, if there is one.
+    fileprivate func findBorder(in part: KeyPart) -> (hasBorder: Bool, partition: KeyPartition?) {
+        guard audited?.linkedKeys == nil else { return (false, nil) }
+        guard traits.partitionKey.isDeclared, middle(of: part) == nil, let partition = mainPartition
+        else { return (true, nil) }
+        return (false, partition)
     }
 }

@@ -1,11 +1,11 @@
 import KraftRouting
 
-/// Tells which borders could part keys that one call has used together.
+/// Tells which borders could part keys that one call has used together, up to format 8.
 ///
 /// A border between two keys begins with the prefix that they share. So it is enough to remember
 /// what all such prefixes have in common. The separators tell tenants with long names apart, although
 /// another tenant's name is short.
-package struct KeyLinks: Equatable, Codable, Sendable {
+struct KeyLinks: Equatable, Codable, Sendable {
     private static let separatorLimit: Int = 16
 
     /// The length of the shortest prefix.
@@ -50,7 +50,7 @@ package struct KeyLinks: Equatable, Codable, Sendable {
     func parts(at border: [UInt8]) -> Bool { self.border(upTo: border, in: .key) != border }
 
     /// The longest prefix of a position that parts no linked keys. Nil if there is none.
-    package func border(upTo position: [UInt8], in placement: KeyPart.Placement) -> [UInt8]? {
+    private func border(upTo position: [UInt8], in placement: KeyPart.Placement) -> [UInt8]? {
         guard placement == .key else { return length > 0 ? position : nil }
         var missing: [UInt8] = separators
         for (count, byte) in position.enumerated() {
@@ -62,44 +62,11 @@ package struct KeyLinks: Equatable, Codable, Sendable {
         return position
     }
 
-    /// Why a group that owns some keys must not give this part of them away; nil if it may.
-    package func rejection(toParting part: KeyPart, of owned: KeyPart) -> String? {
-        guard part.placement == owned.placement else { return nil }
-        for position in owned.subtracting(part).borders where part.borders.contains(position) {
-            let allowed: [UInt8]? = border(upTo: position, in: part.placement)
-            guard allowed != position else { continue }
-            let advice: String =
-                allowed.map { "divide the keys at \(KeyAudit.quoted($0))" }
-                ?? "give such keys a common prefix or {tag}"
-            return "this border may part keys that one call uses together, and such calls "
-                + "would then be refused: \(advice), or force the split"
-        }
-        return nil
-    }
-
-    /// Moves the borders of slices so that they part no linked keys, unless a slice would then grow
-    /// to more than 32 of the given ones.
-    package func borders(near positions: [[UInt8]], in part: KeyPart) -> [[UInt8]] {
-        var (borders, skipped): ([[UInt8]], Int) = ([], 0)
-        for position in positions {
-            skipped += 1
-            guard let next = skipped < 32 ? border(upTo: position, in: part.placement) : position,
-                (borders.last ?? part.borders.first ?? []).lexicographicallyPrecedes(next),
-                part.contains(position: next)
-            else { continue }
-            borders.append(next)
-            skipped = 0
-        }
-        return borders
-    }
-
-    /// A border near the middle that parts no linked keys, and has data on both sides.
-    ///
-    /// - Parameter sample: Ascending positions that have data, evenly spread.
-    func middle(of sample: [[UInt8]], in part: KeyPart) -> [UInt8]? {
-        let borders: [[UInt8]] = sample.compactMap { border(upTo: $0, in: part.placement) }
-        return borders[(borders.count / 2)...].first {
-            sample[0].lexicographicallyPrecedes($0) && part.contains(position: $0)
-        }
+    /// Whether a border may part linked keys, if a group that owns some keys gives this part of them away.
+    func areParted(by part: KeyPart, of owned: KeyPart) -> Bool {
+        part.placement == owned.placement
+            && owned.subtracting(part).borders.contains {
+                part.borders.contains($0) && border(upTo: $0, in: part.placement) != $0
+            }
     }
 }

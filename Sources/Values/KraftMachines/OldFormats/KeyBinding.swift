@@ -2,9 +2,9 @@ import KraftRouting
 
 /// The keys that commands and keyed queries have named together, and that no split may part.
 package struct KeyBinding: Equatable, Codable, Sendable {
-    package private(set) var links: KeyLinks
+    private(set) var links: KeyLinks
     /// The two linked keys that have the least in common, quoted for messages.
-    package private(set) var keys: [String]
+    private(set) var keys: [String]
 
     init(_ links: KeyLinks, keys: [[UInt8]]) {
         self.links = links
