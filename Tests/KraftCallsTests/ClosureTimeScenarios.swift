@@ -89,7 +89,6 @@ private enum Yes: Declaring { static let partitionKey = PartitionKey.components(
                 }
             }
         }
-        try check(No.self)
         try check(Yes.self)
     }
 

@@ -6,14 +6,13 @@ import Testing
 private enum Booking: Codable, BinaryCodable {
     case open(String)
     case add(String, Int)
-    case move(String, to: String)
     case cleanUp(near: String)
 
     struct Impossible: Error {}
 
     var key: String {
         switch self {
-        case .open(let key), .add(let key, _), .move(let key, _), .cleanUp(let key): key
+        case .open(let key), .add(let key, _), .cleanUp(let key): key
         }
     }
 }
@@ -29,10 +28,7 @@ private struct RecordBooks: RecordStateMachine {
         case .add(let key, let amount):
             records[key]? += amount
             if records[key] ?? .max > 1_000 { throw Booking.Impossible() }
-        case .move(let from, let to):
-            records[from, default: 0] -= 1
-            records[to, default: 0] += 1
-        case .cleanUp: for (key, value) in records where value == 0 { records[key] = nil }
+        case .cleanUp: break
         }
         return context.hasMigrated(to: "limit")
     }
@@ -42,6 +38,7 @@ private struct RecordBooks: RecordStateMachine {
 private struct SQLBooks: SQLiteModel {
     static let schema = "CREATE TABLE books (name TEXT PRIMARY KEY, sum INTEGER) WITHOUT ROWID"
     static let keyColumns = ["books": "name"]
+    static let partitionKey = PartitionKey.components(1, separator: "/")
 
     static func key(of booking: Booking) -> String { booking.key }
     func apply(_ booking: Booking, at context: ApplyContext, in db: Database) throws -> Bool {
@@ -50,11 +47,7 @@ private struct SQLBooks: SQLiteModel {
         case .add(let key, let amount):
             let count = try db.execute("UPDATE books SET sum = sum + ? WHERE name = ?", amount, key)
             if count == 0 { throw Booking.Impossible() }
-        case .move(let from, let to):
-            try db.execute(
-                "INSERT INTO books VALUES (?, -1), (?, 1) ON CONFLICT DO UPDATE SET sum = sum + excluded.sum",
-                from, to)
-        case .cleanUp: try db.execute("DELETE FROM books WHERE sum = 0")
+        case .cleanUp: try db.execute("DELETE FROM books WHERE sum = 0 AND name GLOB 'sam/*'")
         }
         return true
     }
@@ -69,36 +62,6 @@ private func failure(_ body: () async throws -> some Any) async -> String {
 }
 
 @Suite struct CommandRuleTests {
-    private func checkTenants<Machine: KeyedStateMachine & Sendable>(
-        _ make: @escaping @Sendable () -> Machine
-    )
-        throws where Machine.Command == Booking
-    {
-        try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
-            let books = try await cluster.keyspace("books", .range(borders: ["x"]), make).on(1)
-            for tenant in ["acme", "initech"] {
-                _ = try await books.propose(.move("\(tenant)/ada", to: "\(tenant)/sam"))
-            }
-            let foreign = await failure { try await books.propose(.move("acme/ada", to: "zoe")) }
-            #expect(foreign.hasPrefix("bad_request") && foreign.contains("\"zoe\""))
-            let admin = cluster.node(2).cluster
-            let parting = await failure { try await admin.split("books.1", at: "acme/m") }
-            #expect(parting.hasPrefix("conflict") && parting.contains("at \"acme/\""))
-            try await admin.split("books.1").wait(timeout: .seconds(60))
-            _ = try await books.propose(.move("initech/ada", to: "initech/sam"))
-            try await admin.split("books.1", at: "acme/m", force: true).wait(timeout: .seconds(60))
-            let parted = await failure {
-                try await books.propose(.move("acme/ada", to: "acme/sam"))
-            }
-            #expect(parted.hasPrefix("bad_request"))
-        }
-    }
-
-    @Test func `a split parts the keys of one command only if it is forced`() throws {
-        try checkTenants { RecordBooks() }
-        try checkTenants { SQLiteMachine(SQLBooks()) }
-    }
-
     @Test func `a cleanup waits for the rows that transfers have locked`() throws {
         try SimulatedCluster.run(plan: "2 nodes=3") { cluster in
             let books = try await cluster.keyspace("books", .range(borders: ["m"])) {
@@ -107,14 +70,14 @@ private func failure(_ body: () async throws -> some Any) async -> String {
             _ = try await books.propose(.open("ada"))
             var committed = 0
             for number in 0..<12 {
-                _ = try await books.propose(.open("sam\(number)"))
+                _ = try await books.propose(.open("sam/\(number)"))
                 async let transfer = try? books.transaction([
-                    .add("ada", -1), .add("sam\(number)", 1),
+                    .add("ada", -1), .add("sam/\(number)", 1),
                 ])
                 await cluster.sleep(for: .microseconds(300 * number))
-                _ = try await books.propose(.cleanUp(near: "sam"))
+                _ = try await books.propose(.cleanUp(near: "sam/"))
                 let expected = await transfer == nil ? 0 : 1
-                #expect(try await books.read("sam\(number)").get() == expected)
+                #expect(try await books.read("sam/\(number)").get() == expected)
                 committed += expected
             }
             #expect(committed > 0)

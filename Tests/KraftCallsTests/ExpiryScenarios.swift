@@ -24,14 +24,16 @@ import Testing
     @Test(.secondTier) func `no call sees a record at the end of a backlog, and each expires once`()
         throws
     {
-        try Tickets.run { cluster, tickets in
-            let caller = tickets.on(1)
+        try SimulatedCluster.run(plan: "1 nodes=3") { cluster in
+            let caller = try await cluster.keyspace("t", .hash(groups: 2)) { Tickets() }.on(1)
             _ = try await caller.propose(
-                .init(key: "a", seconds: 0, expiry: .deleteAndCount(in: "a/count"), copies: 5_000))
-            async let written = caller.propose(.init(key: "a/998"))
-            #expect(try await caller.read(["a/999", "a/"]).map { try $0.get() } == [0, 5_002])
+                .init(
+                    key: "{a}", seconds: 0, expiry: .deleteAndCount(in: "{a}/count"), copies: 5_000)
+            )
+            async let written = caller.propose(.init(key: "{a}/998"))
+            #expect(try await caller.read(["{a}/999", "{a}/"]).map { try $0.get() } == [0, 5_002])
             #expect(try await written == 1)
-            #expect(try await caller.read("a/count") == 5_001)
+            #expect(try await caller.read("{a}/count") == 5_001)
         }
     }
 

@@ -12,33 +12,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [ReadConsistency.linearizable, .local])
-    func `a query keeps its keys together, and is refused after a forced split`(
-        mode: ReadConsistency
-    ) throws {
-        try run(.range(borders: [])) { cluster, seats in
-            let list = Seats.Call("sam", .sum(prefix: "sam/"))
-            _ = try await seats.on(1).propose(.init("sam/7", .set("sam/7", 3)))
-            await cluster.sleep(for: .seconds(1))
-            // The first read opens the replica's view.
-            _ = try await seats.on(2).read(.init("sam"), mode)
-            #expect(try await seats.on(2).read(list, mode) == 3)
-            if mode == .local { await cluster.sleep(for: .milliseconds(100)) }
-            await #expect(throws: KraftError.self) {
-                try await cluster.split("seats.1", at: "sam/5")
-            }
-            try await cluster.node(1).cluster.split("seats.1", at: "sam/5", force: true).wait()
-            await cluster.sleep(for: .seconds(1))
-            for caller in [seats.on(2), seats.on(2), seats.onClient] {
-                let error = await #expect(throws: KraftError.self) {
-                    try await caller.read(list, mode)
-                }
-                #expect(error?.code == .badRequest)
-            }
-        }
-    }
-
-    @Test func `readAll links nothing and is never refused, even if its query has a key`() throws {
+    @Test func `readAll is never refused, even if its query has a key`() throws {
         try run(.range(borders: [])) { cluster, seats in
             for key in ["s/1", "s/7"] {
                 _ = try await seats.on(1).propose(.init(key, .set(key, 1)))
@@ -54,12 +28,14 @@ import Testing
     }
 
     @Test func `reports, scanning commands and transfers don't starve each other`() throws {
-        try run(.range(borders: ["h", "p"])) { cluster, seats in
+        try run(.hash(groups: 3)) { cluster, seats in
             try await withThrowingTaskGroup(of: Void.self) { tasks in
                 for number in 0..<16 {
                     tasks.addTask {
                         while !Task.isCancelled {
-                            let keys = ["a", "k", "z"].map { "\($0)\(cluster.number(in: 0...999))" }
+                            let keys = ["a", "k", "{z}"].map {
+                                "\($0)\(cluster.number(in: 0...999))"
+                            }
                             do throws(KraftError) {
                                 try await seats.onAnyNode.transaction(
                                     keys.map { .init($0, .set($0, number)) })
@@ -72,7 +48,7 @@ import Testing
                     await cluster.sleep(for: .milliseconds(30))
                     _ = try await seats.on(node).readAll(.init(nil, .sum(prefix: "")))
                     await cluster.sleep(for: .milliseconds(30))
-                    _ = try await seats.on(node).propose(.init("z", .sum(prefix: "")))
+                    _ = try await seats.on(node).propose(.init("{z}", .sum(prefix: "{z}")))
                 }
             }
         }

@@ -3,15 +3,15 @@ import KraftDirectory
 import KraftTestKit
 import Testing
 
-/// A command writes its key and reads another. The key `due` holds a deadline that writes `z`.
+/// A command writes its key. The key `due` holds a deadline that writes `z`.
 private struct Notes: RecordStateMachine {
-    struct Note: Codable, BinaryCodable { var key: String, other: String? }
+    struct Note: Codable, BinaryCodable { var key: String }
     var records = Records<String>()
 
     static func key(of note: Note) -> String { note.key }
     mutating func apply(_ note: Note, at context: ApplyContext) -> Bool {
         records[note.key] = String(repeating: "x", count: 200)
-        return note.other.flatMap { records[$0] } != nil
+        return true
     }
     func answer(_ key: String) -> Bool { records[key] != nil }
 
@@ -74,7 +74,7 @@ private struct Stock: RecordStateMachine {
             let notes = try await cluster.node(1).keyspace("n", .range(borders: ["m"]), copies: 1) {
                 Notes()
             }
-            _ = try await notes.propose(.init(key: "due", other: nil))
+            _ = try await notes.propose(.init(key: "due"))
             await cluster.sleep(for: .seconds(2))
             try await cluster.expectAlert(.advanceRefused, of: "n.1", naming: #""z""#)
             // The pauses between the retries outgrow an alert's lifetime.
@@ -84,39 +84,6 @@ private struct Stock: RecordStateMachine {
             try await cluster.node(1).cluster.merge("n.2", into: "n.1").wait()
             await cluster.expectHealthSoon()
             #expect(try await notes.read("z"))
-        }
-    }
-
-    @Test func `groups with linked keys are named, and don't keep another from splitting`() throws {
-        try SimulatedCluster.runQuietly(isPlaced: true) { cluster in
-            // These are as many as placement splits at once.
-            let names: [String] = ["a", "b", "c", "d"]
-            for name in names + ["free"] {
-                let notes = try await cluster.node(1).keyspace(
-                    name, .hash(groups: 1), copies: 1, splitSizeBytes: 2_048
-                ) { Notes() }
-                _ = try await notes.propose(.init(key: "ada", other: name == "free" ? nil : "eve"))
-                for number in 0..<12 {
-                    _ = try await notes.propose(.init(key: "k\(number)", other: nil))
-                }
-            }
-            await cluster.sleep(for: .seconds(5))
-            #expect(
-                cluster.directory?.table.groups.count { $0.keyspace?.string == "free" } ?? 0 > 1)
-            let lastPlan = cluster.directory?.plans.map(\.id).max()
-            await cluster.sleep(for: .seconds(5))
-            #expect(cluster.directory?.plans.map(\.id).max() == lastPlan)
-            #expect(cluster.directory?.plans.contains(where: \.isRunning) == false)
-            try await cluster.expectAlert(.linkedKeys, of: "a.1", naming: #""eve""#)
-
-            for name in names {
-                let settings =
-                    name == "a"
-                    ? KeyspaceSettings(copies: 1, splitSizeBytes: 2_048, isDividing: false)
-                    : KeyspaceSettings(copies: 1, splitSizeBytes: 1 << 20)
-                try await cluster.node(1).cluster.setSettings(of: name, to: settings)
-            }
-            await cluster.expectHealthSoon()
         }
     }
 }

@@ -3,7 +3,7 @@ import KraftDirectory
 import KraftTestKit
 import Testing
 
-/// A keyspace keeps the partition key that it was created with.
+/// A keyspace keeps its partition key, and one without any can be given one in place.
 @Suite struct DeclarationScenarios {
     enum Opening: CaseIterable { case ranges, hashes, onDemand }
 
@@ -19,10 +19,12 @@ import Testing
             try await cluster.open("new", ByTenant.self, opening, on: early).visit(["a/1"])
             await cluster.restartAll()
             for id in cluster.nodes.reversed() {
-                await expectRefusal(
-                    .conflict, naming: "old", "without a", "components(1", "choosing-keys"
-                ) {
-                    try await cluster.open("old", ByTenant.self, opening, on: [id])
+                if opening == .hashes {
+                    await expectRefusal(
+                        .conflict, naming: "old", "without a", "components(1", "wholeKeyspace"
+                    ) {
+                        try await cluster.open("old", ByTenant.self, opening, on: [id])
+                    }
                 }
                 await expectRefusal(.conflict, naming: "new", "components(1", "declares none") {
                     try await cluster.open("new", Undeclared.self, opening, on: [id])
@@ -35,6 +37,124 @@ import Testing
             let new = try await cluster.open("new", ByTenant.self, opening, on: cluster.nodes)
             #expect(try await [old.propose("a/1"), new.propose("a/1")] == [2, 2])
         }
+    }
+
+    @Test(arguments: [Opening.ranges, .onDemand], [true, false])
+    func `a declaration in place holds after restarts, and the earlier program can come back`(
+        opening: Opening, isPlaced: Bool
+    ) throws {
+        try SimulatedCluster.runPlainly(nodes: 4, isPlaced: isPlaced) { cluster in
+            let old = try await cluster.open("t", Undeclared.self, opening, on: [1, 2, 3])
+            try await old.visit(["a/1"])
+            await expectRefusal(.badRequest, naming: "components(1") {
+                try await old.propose(.init("a/1", "a/2"))
+            }
+            for round in 2...3 {
+                await cluster.restartAll()
+                let new = try await cluster.open(
+                    "t", ByTenant.self, opening, on: cluster.nodes.reversed())
+                #expect(try await new.propose(.init("a/1", "a/2")) == round)
+                await expectRefusal(.badRequest, naming: #"partition "b/""#) {
+                    try await new.propose(.init("a/1", "b/1"))
+                }
+                await expectRefusal(.conflict, naming: "never divided") {
+                    try await cluster.node(1).cluster.split("t.1", at: "a/2").wait()
+                }
+            }
+            await cluster.restartAll()
+            let back = try await cluster.open("t", Undeclared.self, opening, on: cluster.nodes)
+            #expect(try await [back.propose("a/1"), back.read("a/2")] == [4, 2])
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a partition that was divided before its declaration serves whole once it is joined`(
+        isPlaced: Bool
+    ) throws {
+        try SimulatedCluster.runPlainly(isPlaced: isPlaced) { cluster in
+            try await cluster.open("t", Undeclared.self, on: cluster.nodes).visit([
+                "a/1", "a/7", "b/1",
+            ])
+            try await cluster.node(1).cluster.split("t.1", at: "a/5").wait()
+            await cluster.restartAll()
+            let new = try await cluster.open("t", ByTenant.self, on: cluster.nodes)
+            await expectRefusal(.badRequest, naming: #"isolate(prefix: "a/""#) {
+                try await new.propose(.init("a/1", "a/2"))
+            }
+            await expectRefusal(.badRequest, naming: "isolate") {
+                try await new.transaction([.init("a/1", "a/2"), "b/1"])
+            }
+            #expect(try await [new.propose("a/1"), new.propose(.init("b/1", "b/2"))] == [2, 2])
+            try await cluster.node(2).cluster.isolate(prefix: "a/", in: "t")
+            #expect(try await new.transaction([.init("a/7", "a/1"), "b/1"]) == [2, 3])
+            #expect(try await new.read("a/1") == 3)
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `hashed groups become one partition by a merge, and are never split again`(isPlaced: Bool)
+        throws
+    {
+        try SimulatedCluster.runPlainly(isPlaced: isPlaced) { cluster in
+            let keys = (0..<8).map { "k\($0)" }
+            try await cluster.open("t", Undeclared.self, .hashes, on: cluster.nodes).visit(keys)
+            await cluster.restartAll()
+            let new = try await cluster.open("t", AsOne.self, .hashes, on: cluster.nodes)
+            await expectRefusal(.badRequest, naming: "cluster.merge") {
+                try await new.propose(.init("k0", "k1"))
+            }
+            try await cluster.node(1).cluster.merge("t.2", into: "t.1").wait()
+            for key in keys.dropFirst() {
+                #expect(try await new.transaction([.init(key, "k0")]) == [2])
+            }
+            #expect(try await new.read("k0") == 8)
+            await expectRefusal(.conflict, naming: "never divided") {
+                try await cluster.node(1).cluster.split("t.1", at: "k3").wait()
+            }
+        }
+    }
+
+    /// Each node's first and third start run the last release's format.
+    @Test(arguments: [1, 3], [true, false])
+    func `linked keys refuse a program that declares nothing, while it can still go back`(
+        nodes: Int, isPlaced: Bool
+    ) throws {
+        var plan = KraftTestKit.Plan(seed: 1)
+        (plan.nodes, plan.options.beginsWithOldestFormat) = (nodes, true)
+        let cluster = SimulatedCluster(plan, isPlaced: isPlaced)
+        let result: Result<Void, any Error>? = cluster.run {
+            @Sendable func format() async -> FormatVersion? {
+                await cluster.node(1).inspect { $0.format }
+            }
+            let old = try await cluster.open("t", Undeclared.self, on: cluster.nodes)
+            #expect(try await old.propose(.init("a/1", "a/2")) == 1)
+            await expectRefusal(.conflict, naming: "upgraded") {
+                try await cluster.node(1).cluster.split("t.1", at: "b").wait()
+            }
+
+            await cluster.restartAll()
+            await expectRefusal(.configuration, naming: #""a/1" and "a/2""#, "wholeKeyspace") {
+                try await cluster.open("t", Undeclared.self, on: cluster.nodes)
+            }
+            await cluster.sleep(for: .seconds(15))
+            #expect(await format() == .oldest)
+
+            await cluster.restartAll()
+            let back = try await cluster.open("t", ByTenant.self, on: cluster.nodes)
+            #expect(try await back.propose(.init("a/1", "b/1")) == 2)
+            #expect(await format() == .oldest)
+
+            await cluster.restartAll()
+            let new = try await cluster.open("t", ByTenant.self, on: cluster.nodes)
+            try await cluster.eventually("the format rises") { await format() == .newest }
+            #expect(try await new.propose(.init("a/1", "a/2")) == 3)
+            await expectRefusal(.badRequest, naming: #""b/1""#) {
+                try await new.propose(.init("a/1", "b/1"))
+            }
+            try await cluster.node(1).cluster.split("t.1", at: "b").wait()
+            #expect(await new.counts(["a/2", "b/1"]) == [2, 1])
+        }
+        try #require(result, "\(cluster.simulation.violations)").get()
     }
 
     /// The nodes open the keyspace at once, and may reach each other only later.
@@ -87,16 +207,13 @@ import Testing
         }
     }
 
-    @Test func `a keyspace without any description gets no declaration`() throws {
+    @Test func `a keyspace without any description is declared in place`() throws {
         try SimulatedCluster.runPlainly(isPlaced: false) { cluster in
             try await cluster.open("old", Undeclared.self, on: cluster.nodes).visit(["a/1"])
             for process in cluster.allProcesses { process.removeDescriptions() }
             await cluster.restartAll()
-            await expectRefusal(.conflict, naming: "without a partition key") {
-                try await cluster.open("old", ByTenant.self, on: [2])
-            }
-            let old = try await cluster.open("old", Undeclared.self, on: cluster.nodes)
-            #expect(try await old.propose("a/1") == 2)
+            let old = try await cluster.open("old", ByTenant.self, on: cluster.nodes)
+            #expect(try await old.propose(.init("a/1", "a/2")) == 2)
         }
     }
 
@@ -137,10 +254,9 @@ import Testing
                 await expectRefusal(.conflict, naming: "declares none") {
                     try await cluster.open("new", Undeclared.self, on: [id])
                 }
-                await expectRefusal(.conflict, naming: "without a partition key") {
-                    try await cluster.open("old", ByTenant.self, on: [id])
-                }
             }
+            let old = try await cluster.open("old", ByTenant.self, on: [4, 5, 6, 7])
+            #expect(try await old.propose(.init("a/1", "a/2")) == 2)
             #expect(
                 try await cluster.open("new", ByTenant.self, on: [4, 5, 6, 7]).read("a/1") == 1)
             try await cluster.expectListing(of: "new", ByTenant.self)
@@ -184,7 +300,9 @@ extension SimulatedCluster {
             [self] id in
             do {
                 return .success(
-                    try await node(id).keyspace(name, KeyspaceRouting(division), copies: 3) {
+                    try await node(id).keyspace(
+                        name, KeyspaceRouting(division), copies: min(3, self.nodes.count)
+                    ) {
                         Visits<Declared>()
                     })
             } catch { return .failure(error) }

@@ -90,10 +90,9 @@ private struct Counters<Record: Amount>: RecordStateMachine {
         #expect(reason.contains("refuses the program") && reason.contains("pennies"), "\(reason)")
     }
 
-    @Test func `a second key fails, unless it belongs to the same tenant`() {
-        let reason = failure { Counters<Plain>(secondKey: { _ in "total" }) }
-        #expect(reason.contains("a second key"))
-        #expect(failure { Counters<Plain>(secondKey: { $0.prefix(5) + "total" }) } == "")
+    @Test func `a second key fails, and the error shows the line to add`() {
+        let reason = failure { Counters<Plain>(secondKey: { $0.prefix(5) + "total" }) }
+        #expect(reason.contains(#"PartitionKey.components(1, separator: "/")"#), "\(reason)")
     }
 
     @Test func `the next version finds the records after a roll-out under faults`() {

@@ -8,6 +8,7 @@ protocol Declaration: Sendable {
 
 enum Undeclared: Declaration { static let partitionKey = PartitionKey.undeclared }
 enum ByKey: Declaration { static let partitionKey = PartitionKey.wholeKey }
+enum AsOne: Declaration { static let partitionKey = PartitionKey.wholeKeyspace }
 enum ByTenant: Declaration {
     static let partitionKey = PartitionKey.components(1, separator: "/")
 }

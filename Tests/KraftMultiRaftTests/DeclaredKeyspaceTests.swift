@@ -74,7 +74,7 @@ extension SQLiteAnswer<Int>: Count {}
         }
     }
 
-    /// Restores a keyspace that has tags and links into one with a declaration, and that one back.
+    /// Restores a keyspace that has tags into one with a declaration, and that one back.
     private func convert<Old: Counting, New: Counting>(
         _ old: @escaping @Sendable () -> Old, to new: @escaping @Sendable () -> New
     ) async throws
@@ -93,7 +93,6 @@ extension SQLiteAnswer<Int>: Count {}
             ] {
                 let declared = try await kraft.keyspace(name, routing, new)
                 try await kraft.restore(declared, from: "\(cluster.folder)/first")
-                // The old links would forbid any split.
                 try await kraft.cluster.split("\(name).1").wait(timeout: HangLimit.step)
                 try await expectOneVisitEach(declared)
                 _ = try await declared.propose(Visit("t1/x", "t1/y"))
@@ -158,12 +157,13 @@ extension SQLiteAnswer<Int>: Count {}
             let first = try await kraft.keyspace("a", .range(borders: [])) { Visits<Undeclared>() }
             let second = try await kraft.keyspace("b", .range(borders: [])) { Visits<ByTenant>() }
             let third = try await kraft.keyspace("c", .range(borders: [])) { Visits<Undeclared>() }
-            #expect(try await first.propose(Visit("x", "y")) == 1)
+            #expect(try await first.propose(Visit("x")) == 1)
             try await adopt("a.1", into: "b.1")
             await #expect(throws: KraftError.self) { try await second.propose(Visit("x", "y")) }
-            #expect(try await second.propose(Visit("x")) == 2)
+            #expect(try await second.propose(Visit("x/1", "x/2")) == 1)
             try await adopt("b.1", into: "c.1")
-            #expect(try await third.propose(Visit("x", "y")) == 3)
+            await #expect(throws: KraftError.self) { try await third.propose(Visit("x/1", "x/2")) }
+            #expect(try await third.propose(Visit("x")) == 2)
         }
     }
 

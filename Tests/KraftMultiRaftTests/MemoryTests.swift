@@ -18,7 +18,7 @@ private struct Hoard: RecordStateMachine {
 
     mutating func apply(_ edit: Edit, at _: ApplyContext) -> Int {
         records[edit.key] = edit.value
-        return records.count
+        return edit.value ?? 0
     }
 
     func answer(_ key: String) -> Int? { records[key] }

@@ -350,11 +350,15 @@ package final class KeyspaceTable: Sendable {
         guard created != partitionKey else { return }
         let guide: String = "see docs/guides/choosing-keys.md#declaring-a-partition-key-later"
         guard created.isDeclared else {
+            let remedy: String =
+                declaringInPlace != nil
+                ? "Open it again, which declares the key in place"
+                : "Its router would then place keys elsewhere, so declare wholeKeyspace, "
+                    + "or restore a backup into another keyspace"
             throw KraftError(
                 .conflict,
                 "the keyspace \(name) was created without a partition key, and this program declares "
-                    + "\(partitionKey), by which its router would place keys elsewhere. Declare "
-                    + "wholeKeyspace, or restore a backup into another keyspace: \(guide)"
+                    + "\(partitionKey). \(remedy): \(guide)"
             ).with(reason: .createdUndeclared)
         }
         throw KraftError(

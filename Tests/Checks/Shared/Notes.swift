@@ -19,7 +19,8 @@ struct Notes<Steps: SchemaHistory>: SQLiteModel {
 
     func answer(_ key: String?, in db: Database) throws -> String {
         let value = try db.hasMigrated(to: "double") ? "w" : "v"
-        let sql = "SELECT k || '=' || \(value) FROM t WHERE k = ifnull(?, k) ORDER BY k"
+        let limit = key == nil ? "? IS NULL" : "k = ?"
+        let sql = "SELECT k || '=' || \(value) FROM t WHERE \(limit) ORDER BY k"
         return try db.rows(sql, key, as: String.self).joined(separator: " ")
     }
 }

@@ -19,7 +19,7 @@ private struct Sums: RecordStateMachine {
         records[add.name, default: 0] += 1
         return records[add.name, default: 0]
     }
-    func answer(_ name: String) -> Int { records[name] ?? records.count }
+    func answer(_ name: String) -> Int { name.isEmpty ? records.count : records[name] ?? 0 }
 }
 
 @Suite(.hangLimit) struct AccessTests {

@@ -105,24 +105,27 @@ private struct Copies<Kind: Layout>: RecordStateMachine {
             let key = tenant + "a"
             let (copy, look) = (Copy(from: key, to: key), Look.value(key: key, of: key))
             let walk = Look.walk(key: "in/a", prefix: tenant)
-            // With a partition key, the group itself refuses a write to another partition.
-            if isOwn || !isDeclared {
+            // The group itself refuses a call that leaves its scope, unless the token has forbidden it before.
+            if isOwn == isDeclared {
                 let write = Copy(from: "in/b", to: key)
                 rows.append(("write \(key)", isOwn, { try await keys.propose(write) }))
+            }
+            if !isOwn || isDeclared {
+                let other = Look.value(key: "in/b", of: key)
+                rows.append(("look at \(key)", isOwn, { try await keys.read(other) }))
+                rows.append(("walk \(tenant)", isOwn, { try await keys.read(walk) }))
             }
             rows += [
                 ("propose \(key)", isOwn, { try await keys.propose(copy) }),
                 ("transaction \(key)", isOwn, { try await keys.transaction([copy]) }),
                 ("read \(key)", isOwn, { try await keys.read(look) }),
-                ("look at \(key)", isOwn, { try await keys.read(.value(key: "in/b", of: key)) }),
-                ("walk \(tenant)", isOwn, { try await keys.read(walk) }),
                 ("readAll \(tenant)", isOwn && !isDeclared, { try await keys.readAll(walk) }),
                 ("scan \(key)", isOwn, { try await keys.scan(of: Int.self, in: .prefix(tenant)) }),
                 (
                     "closure \(key)", isOwn,
                     {
                         try await client.transaction {
-                            _ = try await $0.read(walk, in: keys)
+                            _ = try await $0.read(isOwn && !isDeclared ? look : walk, in: keys)
                             _ = try $0.add(Copy(from: "in/a", to: "in/a"), to: keys)
                             return true
                         }
@@ -145,6 +148,23 @@ private struct Copies<Kind: Layout>: RecordStateMachine {
             ("readAll without a key", false, { try await keys.readAll(.count(key: nil)) }),
             ("report", false, { try await keys.report(.value(key: "in/a", of: "in/a")) }),
         ]
+        if !isDeclared {
+            // A tag may keep keys of different prefixes together.
+            _ = try await node.kraft.keyspace(name + "-tags", .hash(groups: 2)) { Copies<Kind>() }
+            let tagged = try await client.keyspace(name + "-tags", of: Copies<Kind>.self)
+            for (key, isOwn) in [("in/{t}2", true), ("out/{t}", false)] {
+                rows += [
+                    (
+                        "write \(key)", isOwn,
+                        { try await tagged.propose(Copy(from: "in/{t}", to: key)) }
+                    ),
+                    (
+                        "look at \(key)", isOwn,
+                        { try await tagged.read(.value(key: "in/{t}", of: key)) }
+                    ),
+                ]
+            }
+        }
         await check(rows, in: name)
         #expect(try await local.read(.value(key: "out/a", of: "out/a")) == 1)
         // A rehearsal has no effect.

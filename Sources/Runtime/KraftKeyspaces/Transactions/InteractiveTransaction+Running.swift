@@ -106,7 +106,7 @@ extension InteractiveTransaction {
                 watch(locked.run)
                 // With a partition key, a command may write keys that its earlier self hasn't locked.
                 let mayHaveShownKeys: Bool =
-                    parts.keyspaces.contains { $0.table.partitionKey.isDeclared }
+                    parts.keyspaces.contains { $0.table.declaration.isDeclared }
                 if locked.keyspaces.count == parts.keyspaces.count,
                     locked.run.resume(
                         with: encoded, seen, mayHaveShownKeys: mayHaveShownKeys,

@@ -93,7 +93,7 @@ public final class InteractiveTransaction: Sendable {
         try state.withLock { state throws(KraftError) in
             try state.checkOpen()
             let index: Int = state.commands.enter(keyspace)
-            let partition: KeyPartition = keyspace.table.partitionKey.partition(of: key)
+            let partition: KeyPartition = keyspace.table.declaration.partition(of: key)
             guard
                 !state.commands.commands.contains(where: {
                     $0.keyspace == index && partition.contains($0.key)
