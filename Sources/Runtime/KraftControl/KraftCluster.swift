@@ -189,8 +189,8 @@ public struct KraftCluster: Sendable {
         try await split(group, at: key, into: name, force: false, timeout: timeout)
     }
 
-    /// Like `split(_:at:into:timeout:)`. With `force`, the split may part keys that one command has
-    /// read or written together. Commands that use keys of both groups are refused from then on.
+    /// Like `split(_:at:into:timeout:)`. `force` counts only until all nodes are upgraded: the split
+    /// may then part keys that one command has used together, and such commands are refused afterwards.
     /// A border inside a partition is refused all the same.
     public func split(
         _ group: String, at key: String?, into name: String? = nil, force: Bool,

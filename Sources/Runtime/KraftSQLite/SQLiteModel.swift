@@ -4,8 +4,8 @@ import KraftRouting
 /// The tables of a service, and what its commands and queries do with them. `SQLiteMachine` turns
 /// the model into a replicated state machine.
 ///
-/// A command usually touches only rows of its own key, because others may be in other groups. With a
-/// `partitionKey`, a call may use all rows of its partition, and SQL that could reach further is refused. All state is in
+/// A call with a key uses only the rows of that key, because others may be in other groups. With a
+/// `partitionKey`, it may use all rows of its partition. SQL that could reach further is refused. All state is in
 /// the database: the model's properties must be constants.
 ///
 /// ```swift
@@ -54,8 +54,8 @@ public protocol SQLiteModel: Sendable {
     /// key begins with that column after the last migration.
     static var keyColumns: [String: String] { get }
 
-    /// Which keys belong together, so that one call may use the rows of them all. By default nothing is
-    /// declared: see docs/undeclared-keys.md.
+    /// Which keys belong together, so that one call may use the rows of them all. By default, a call may
+    /// use only the rows of its own key. See docs/guides/choosing-keys.md.
     static var partitionKey: PartitionKey { get }
 
     /// The changes of the schema, in their order. Each group takes a step once all nodes know it, also

@@ -10,9 +10,8 @@ extension KraftCluster {
     /// - Parameter keyspace: A keyspace with a prefix or range router that is open on this node.
     /// - Parameter timeout: How long to wait. The group's creation goes on after that.
     /// - Returns: The group's name.
-    /// - Throws: `badRequest` if the keyspace doesn't keep keys in order, or `prefix` is a misspelled partition key;
-    ///   `conflict` if the prefix covers all keys of another group and more, or if one call has used
-    ///   keys inside and outside of it.
+    /// - Throws: `badRequest` if the keyspace doesn't keep keys in order or is one partition, or if `prefix` is a
+    ///   misspelled partition key; `conflict` if the prefix covers all keys of another group and more.
     @discardableResult
     public func isolate(prefix: String, in keyspace: String, timeout: Duration = .seconds(60))
         async throws(KraftError) -> String
