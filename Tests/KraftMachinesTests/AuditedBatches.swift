@@ -1,6 +1,7 @@
-import KraftMachines
 import KraftRouting
 import RaftCore
+
+@testable import KraftMachines
 
 /// Applies entries to a machine of records as a node does.
 extension TransactionalMachine where Machine: RecordStateMachine {
@@ -10,6 +11,13 @@ extension TransactionalMachine where Machine: RecordStateMachine {
 
         func isRefusal(naming text: String) -> Bool {
             if case .refused(let reason) = self { reason.contains(text) } else { false }
+        }
+    }
+
+    /// Whether a border here would part no keys that old entries have linked.
+    func keepsLinks(at border: String) -> Bool {
+        ![state.program.links, state.program.binding?.links].contains {
+            $0?.parts(at: border.keyBytes) == true
         }
     }
 
@@ -29,14 +37,15 @@ extension TransactionalMachine where Machine: RecordStateMachine {
 
     mutating func run(
         entries: [[UInt8]], owning owned: KeyPart?, noting log: ChangeLog, format: Int = 6,
-        at milliseconds: UInt64 = 0, advances: Bool = false
+        declaring logged: PartitionKey = Machine.partitionKey, at milliseconds: UInt64 = 0,
+        advances: Bool = false
     ) -> [Ending] {
         let context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: milliseconds))
         let ownership = owned.map {
             KeyOwnership(
                 part: $0, isEnforced: true,
-                auditLevel: format > 7 ? .partitions : format > 6 ? .footprints : .writes,
-                partitionKey: Machine.partitionKey)
+                auditLevel: [.writes, .footprints, .partitions, .positions][format - 6],
+                partitionKey: logged)
         }
         var (replies, start) = (ReplyBuffer(), 0)
         Array(entries.joined()).withUnsafeBytes { bytes in

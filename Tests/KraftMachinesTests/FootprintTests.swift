@@ -4,7 +4,8 @@ import KraftSeeds
 import RaftCore
 import Testing
 
-/// One group of `Seats`, which owns the keys before "m" unless a test says otherwise.
+/// One group of `Seats`, which owns the keys before "m" unless a test says otherwise. Its
+/// commands are entries of format 7, which may use any keys of their group.
 private struct Group {
     typealias Held = TransactionalMachine<Seats>
 
@@ -54,15 +55,11 @@ private struct Group {
         query.owned = owned
         if isLocal { query.lastLock = .zero }
         return switch held.answer(query) {
-        case .own(let sum), .unlinked(let sum, _), .reported(let sum, _, _): "\(sum)"
+        case .own(let sum), .reported(let sum, _): "\(sum)"
         case .locked, .overtaken: "waits"
         case .forbidden: "forbidden"
         case .refused: "refused"
         }
-    }
-
-    func allows(border: String) -> Bool {
-        held.links.map { $0.border(upTo: border.keyBytes, in: .key) == border.keyBytes } ?? true
     }
 }
 
@@ -105,8 +102,7 @@ private struct OwnBatch: RecordStateMachine {
         group.lock("a/2")
         var old = group
         old.format = 6
-        #expect(old.run(call) != .locked && old.held.linkedKeys.isEmpty)
-        #expect(group.ask(call) == "waits" && group.ask(call, isLocal: true) != "waits")
+        #expect(old.run(call) != .locked && old.held.linkedKeys ?? [] == [])
         #expect(group.run(call) == .locked)
         #expect(group.run(.init("b", .get("a/1"), .sum(prefix: "b/"), .price("a/2"))) == .applied)
         group.commit("a/2")
@@ -118,8 +114,8 @@ private struct OwnBatch: RecordStateMachine {
         var group = Group()
         // A command that throws links nothing.
         let links = group.run(call) == .applied
-        #expect(group.allows(border: "a/1") != links && group.allows(border: "b"))
-        #expect(group.held.linkedKeys.first == (links ? "\"a\"" : nil))
+        #expect(group.held.keepsLinks(at: "a/1") != links && group.held.keepsLinks(at: "b"))
+        #expect(group.held.linkedKeys?.first == (links ? "\"a\"" : nil))
         group.owned = KeyPart(.key, from: [], to: "a/1".keyBytes)
         #expect(group.run(call).isRefusal(naming: "\"a/") && group.ask(call) == "refused")
     }
@@ -135,18 +131,26 @@ private struct OwnBatch: RecordStateMachine {
         #expect(group.run(.init("a", .get("x"))) != .applied)
         #expect(group.run(.init("a", .set("x", nil))) == .applied)
         #expect(group.run(.init("a", .clear(prefix: ""))) == .applied)
-        #expect(group.held.links == nil && group.held.machine.records.isEmpty)
+        #expect(group.held.linkedKeys == nil && group.held.machine.records.isEmpty)
     }
 
     @Test func `a write keeps the range that it counts whole, unless that spans groups already`() {
         let call = Seats.Call("a/1", .sum(prefix: "a/"), .set("a/1", 1))
         let half = KeyPart(.key, from: [], to: "a/5".keyBytes)
         var (whole, parted) = (Group(), Group(owned: half))
-        #expect(whole.run(call) == .applied && !whole.allows(border: "a/5"))
+        #expect(whole.run(call) == .applied && !whole.held.keepsLinks(at: "a/5"))
         whole.owned = half
         #expect(whole.run(.init("a/2", .sum(prefix: "a/"), .set("a/2", 1))) != .applied)
         #expect(parted.run(call) == .applied)
         #expect(parted.run(.init("a/1", .sum(prefix: "ban/"), .set("a/1", 2))) != .applied)
+    }
+
+    @Test func `a query waits for a lock on a key with its tag`() {
+        var group = Group(owned: KeyPart(allOf: .hash))
+        group.lock("{a}2")
+        for call in [Seats.Call("a", .get("{a}2")), .init("a", .sum(prefix: "{a}"))] {
+            #expect(group.ask(call) == "waits" && group.ask(call, isLocal: true) == "0")
+        }
     }
 
     @Test func `a list under a hash router needs a tag`() {
@@ -171,8 +175,9 @@ private struct OwnBatch: RecordStateMachine {
         group.time = 20
         #expect(group.run(.init("e")) == .locked)
         for call in [Seats.Call("b", .get("b")), .init("c", .get("b")), .init("due/c")] {
-            #expect(group.ask(call) == "waits" && group.run(call) == .locked)
+            #expect(group.run(call) == .locked)
         }
+        #expect(group.ask(.init("b")) == "waits" && group.ask(.init("due/c")) == "waits")
         #expect([group.lock("b"), group.lock("d")] == [false, true])
         #expect(group.run(.init("c", .set("c", 1))) == .applied && group.ask(.init("c")) == "0")
         group.commit("a")
@@ -226,7 +231,8 @@ private struct OwnBatch: RecordStateMachine {
             entries: calls.map(Group.Held.encoding), owning: Group().owned, noting: ChangeLog(),
             format: 7, at: 1)
         #expect(endings.map { $0 == .applied } == [true, false, true, true, true])
-        #expect(held.links == nil && held.advanceRefusal != nil && held.machine.records["a"] == 3)
+        #expect(
+            held.linkedKeys == nil && held.advanceRefusal != nil && held.machine.records["a"] == 3)
     }
 
     @Test func `postponing overwrites no record of the group that takes the keys`() throws {

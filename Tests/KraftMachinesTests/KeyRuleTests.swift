@@ -50,6 +50,7 @@ private struct Scripts: RecordStateMachine {
     func answer(_ key: String) -> Int? { records[key] }
 }
 
+/// The commands are entries of format 6, which may write any keys of their group and link them.
 @Suite struct KeyRuleTests {
     private let owned = KeyPart(.key, from: [], to: Array("m".utf8))
 
@@ -59,12 +60,6 @@ private struct Scripts: RecordStateMachine {
             group.run(.init(key: keys[0], edits: keys.dropFirst().map { .set($0, 1) }))
         }
         return group
-    }
-
-    private func allows(_ border: String, _ group: TransactionalMachine<Scripts>) -> Bool {
-        KeyPart(.key, from: Array(border.utf8)).flatMap {
-            group.links?.rejection(toParting: $0, of: KeyPart(allOf: .key))
-        } == nil
     }
 
     @Test func `a command is kept or undone whole, as a copy of the records would have it`() {
@@ -143,12 +138,14 @@ private struct Scripts: RecordStateMachine {
         let isRestored = group.unpack(group.packed())
         #expect(isRestored)
         for border in ["b", "customer-12", "customer-12/", "customer-120"] {
-            #expect(allows(border, group))
+            #expect(group.keepsLinks(at: border))
         }
-        for border in ["al/m", "customer-12/m", "other/x"] { #expect(!allows(border, group)) }
+        for border in ["al/m", "customer-12/m", "other/x"] {
+            #expect(!group.keepsLinks(at: border))
+        }
         let named = linking(["acme", "acme/1", "acme/2"])
-        #expect(allows("initech", named) && !allows("acme/", named) && !allows("acme-2", named))
-        #expect(!allows("m", linking(["ada", "sam"])))
+        #expect(["initech", "acme/", "acme-2"].map(named.keepsLinks) == [true, false, false])
+        #expect(!linking(["ada", "sam"]).keepsLinks(at: "m"))
     }
 
     @Test func `no allowed border parts keys that were written together`() {
@@ -164,8 +161,8 @@ private struct Scripts: RecordStateMachine {
             }
             var group = linking(pairs[0])
             group.absorb(linking(pairs[1]))
-            for border in (0..<20).map({ _ in text() }) + pairs.joined() where allows(border, group)
-            {
+            for border in (0..<20).map({ _ in text() }) + pairs.joined()
+            where group.keepsLinks(at: border) {
                 #expect(
                     !pairs.contains { $0[0] < border && border <= $0[1] },
                     "\(border) parts \(pairs)")
@@ -175,19 +172,21 @@ private struct Scripts: RecordStateMachine {
         #expect(allowedCount > 500)
     }
 
-    @Test func `the median lies between tenants, and one tenant has none`() {
+    @Test func `a group has no middle while it has links, which format 9 drops`() {
         let all = KeyPart(allOf: .key)
-        let items = ["acme", "initech"].map { tenant in (0..<9).map { "\(tenant)/\($0)" } }
-        #expect(linking(items[0], Array(items[1][..<3])).middle(of: all) == Array("initech/".utf8))
-        #expect(linking(items[0]).middle(of: all) == nil)
+        var group = linking(
+            ["acme/1", "acme/1", "acme/2"], ["initech/1", "initech/1", "initech/2"])
+        #expect(group.middle(of: all) == nil)
+        _ = group.run(entries: [], owning: all, noting: ChangeLog(), format: 9)
+        #expect(group.middle(of: all) != nil && group.packed() == group.machine.packed())
     }
 
     @Test func `a cleanup and keys with one tag link nothing, but different hashes do`() {
         var group = linking(["a", "a"], ["z", "z"])
         group.run(.init(key: "a", edits: [.clear]))
         group.run(.init(key: "a{1}", edits: [.set("z{1}", 1)]), owning: KeyPart(allOf: .hash))
-        #expect(group.links == nil && group.machine.records.count == 1)
+        #expect(group.linkedKeys == nil && group.machine.records.count == 1)
         group.run(.init(key: "t/a", edits: [.set("t/b", 1)]), owning: KeyPart(allOf: .hash))
-        #expect(group.links != nil && group.middle(of: KeyPart(allOf: .hash)) == nil)
+        #expect(group.linkedKeys != nil && group.middle(of: KeyPart(allOf: .hash)) == nil)
     }
 }

@@ -26,7 +26,7 @@ private struct Marks: RecordStateMachine {
         held.lock("b", for: ["b"])
         #expect(held.run(["a", "b"], owning: owned) == .locked)
         #expect(held.machine.records.count == 0)
-        #expect(held.run(["a", "c"], owning: owned) == .applied && held.writtenLinks != nil)
+        #expect(held.run(["a", "c"], owning: owned) == .applied && held.linkedKeys == [])
     }
 
     @Test func `a prepare of format 7 with a query takes its locks`() {

@@ -156,7 +156,7 @@ private struct Group {
             group.run(.init("b/1", .set("b/\(number)", 1), .sum(prefix: "b/")))
         }
         let all = KeyPart(allOf: .key)
-        #expect(group.held.links == nil && group.held.middle(of: all) == "b/".keyBytes)
+        #expect(group.held.linkedKeys == nil && group.held.middle(of: all) == "b/".keyBytes)
         #expect(group.held.borders(in: all, every: 1) == ["a/", "a2/", "b/"].map(\.keyBytes))
         #expect(KeyPart(.key, from: "b/".keyBytes).flatMap(group.held.middle) == nil)
     }

@@ -129,7 +129,9 @@ extension TransactionalMachine where Machine: RecordStateMachine {
         var replies = ReplyBuffer()
         Array(entries).withUnsafeBufferPointer {
             apply(
-                CommittedBatch($0), after: nil, auditing: KeyOwnership(allKeysUnder: .undeclared),
+                CommittedBatch($0), after: nil,
+                auditing: KeyOwnership(
+                    part: KeyPart(allOf: .key), isEnforced: true, auditLevel: .current),
                 replies: &replies, noting: log)
         }
         writeCount += replies.extraWriteCount

@@ -74,6 +74,7 @@ extension KeyRule.Verdict {
     }
 }
 
+/// How the commands of formats 7 and 8 are judged by the ranges that they walk.
 @Suite struct WalkedRangeTests {
     private static func records(_ keys: [String]) -> Records<Int> {
         keys.enumerated().reduce(into: Records()) { $0[$1.element] = $1.offset }
@@ -87,8 +88,10 @@ extension KeyRule.Verdict {
             let owned = try #require(owned)
             return Walk.allCases.filter {
                 let run = Run($0, of: KeyInterval(prefix: "s/".keyBytes), in: all, owning: owned)
-                return KeyRule(owned: owned).verdict(on: run.footprint, by: .query(key: []))
-                    .bindings
+                return KeyRule(owned: owned, level: .partitions).verdict(
+                    on: run.footprint, by: .command(key: "s".keyBytes)
+                )
+                .bindings
                     != nil
             }
         }
@@ -107,7 +110,7 @@ extension KeyRule.Verdict {
         let all = Self.records(["s/1", "s/2", "s/3", "s/4"])
         let run = Run(.last, of: KeyInterval(prefix: "s/".keyBytes), in: all, owning: owned)
         let verdict = KeyRule(owned: owned, binding: nil, level: .footprints)
-            .verdict(on: run.footprint, by: .query(key: []))
+            .verdict(on: run.footprint, by: .command(key: "s".keyBytes))
         #expect(verdict.bindings == nil)
     }
 
@@ -125,7 +128,7 @@ extension KeyRule.Verdict {
         #expect(endings.map { $0 == .applied } == [format == 8, false])
     }
 
-    @Test func `format 8 refuses only what format 7 does, and no wrong answer goes untold`() throws
+    @Test func `format 8 refuses only what format 7 does, and format 9 every wrong answer`() throws
     {
         let keys = ["s", "t"].flatMap { name in [name] + (1...5).map { "\(name)/\($0)" } }
         var random = SeededRandom(seed: 109)
@@ -146,22 +149,21 @@ extension KeyRule.Verdict {
                 KeyInterval(start: key(), end: key()), KeyInterval(start: key(), end: nil))
             let walk = random.pick(Walk.allCases)
             var run = Run(walk, of: range, in: all, owning: owned)
-            let isQuery = random.chance(500)
-            let stores = !isQuery && random.chance(700)
+            let stores = random.chance(700)
             if stores { ownKey.withUnsafeBytes { run.footprint.note($0, .stored) } }
             if random.chance(200) {
-                let use: Footprint.Use = random.pick(.named, .found, isQuery ? .named : .deleted)
+                let use: Footprint.Use = random.pick(.named, .found, .deleted)
                 key().withUnsafeBytes { run.footprint.note($0, use) }
             }
-            let caller: KeyRule.Caller = isQuery ? .query(key: ownKey) : .command(key: ownKey)
+            let caller: KeyRule.Caller = .command(key: ownKey)
             let links = KeyLinks("s".keyBytes, random.pick("s/1", "t").keyBytes)
             let binding: KeyBinding? = random.chance(500) ? KeyBinding(links, keys: []) : nil
 
-            let rule = KeyRule(owned: owned, binding: binding)
+            let rule = KeyRule(owned: owned, binding: binding, level: .partitions)
             let verdict = rule.verdict(on: run.footprint, by: caller)
             let earlier = KeyRule(owned: owned, binding: binding, level: .footprints)
                 .verdict(on: run.footprint, by: caller)
-            let forced = KeyRule(owned: owned, partedLinks: binding?.links)
+            let forced = KeyRule(owned: owned, partedLinks: binding?.links, level: .partitions)
                 .verdict(on: run.footprint, by: caller)
             let comment: Comment = "draw \(draw): \(walk) of \(range) by \(caller) in \(borders)"
             #expect(earlier.bindings == nil || verdict.bindings == earlier.bindings, comment)
@@ -174,8 +176,9 @@ extension KeyRule.Verdict {
             guard run.values != Run(walk, of: range, in: all, owning: KeyPart(allOf: .key)).values
             else { continue }
             wrong += 1
-            let use = rule.keyUse(in: run.footprint, of: caller, after: verdict)
-            #expect(use == .partialScan(key: ownKey), comment)
+            #expect(
+                KeyRule(owned: owned).verdict(on: run.footprint, by: caller).bindings == nil,
+                comment)
             // Only a cleanup turns from a refusal into a partial answer.
             let isElsewhere = KeyPart(.key, from: range.start, to: range.end).map {
                 placement == .key && $0.isDisjoint(with: owned)

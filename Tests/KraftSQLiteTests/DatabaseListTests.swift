@@ -77,7 +77,7 @@ import Testing
         let sql: String = "SELECT v FROM t WHERE k IN ?"
         _ = group.split(off: "p")
         group.prepare(1, ["c", "SELECT 1"])
-        #expect(group.read("a", sql, "[a,b]") == "1 2" && group.run("a", sql, "[a,c]") == "locked")
-        #expect(group.read("a", sql, "[a,p]").contains(#""p", which another group owns"#))
+        #expect(group.run("a", sql, "[a,b]") == "1 2" && group.run("a", sql, "[a,c]") == "locked")
+        #expect(group.run("a", sql, "[a,p]").contains(#""p", which another group owns"#))
     }
 }

@@ -13,6 +13,7 @@ extension SQLGroup {
     }
 }
 
+/// The commands are entries of format 7 unless a test says otherwise, so they may use any keys of their group.
 @Suite struct FootprintTests {
     private let buy: [String] = [
         "a", "UPDATE t SET v = v + (SELECT v FROM t WHERE k = 'p') WHERE k = 'a'",
@@ -32,12 +33,12 @@ extension SQLGroup {
         let group: ShopGroup = .filled()
         group.prepare(1, ["p", raise])
         #expect(group.run("a", sql) == "locked" && group.atomic(["a", sql]) == "locked")
-        #expect(group.run("a", "SELECT 1") == "1" && group.state.links == nil)
+        #expect(group.run("a", "SELECT 1") == "1" && group.state.linkedKeys == nil)
         group.finish(1, "p")
         let reply: String = group.run("a", sql)
         #expect(reply != "locked")
         // A command that throws links nothing.
-        #expect((group.state.links == nil) == reply.contains("constraint failed"))
+        #expect((group.state.linkedKeys == nil) == reply.contains("constraint failed"))
         _ = group.split(off: "p")
         #expect(group.run("a", sql).contains("\"p\", which another group owns"))
         #expect(group.prepare(2, ["a", sql]).contains("\"p\", which another group owns: give"))
@@ -96,16 +97,17 @@ extension SQLGroup {
         #expect(group.run("a", "DELETE FROM t WHERE v < 5") == "locked")
         group.finish(1, "p")
         group.run("a", "DELETE FROM t WHERE v < 5")
-        #expect(group.values == "p=11" && group.state.links == nil)
+        #expect(group.values == "p=11" && group.state.linkedKeys == nil)
     }
 
-    @Test func `a query respects locks and borders`() {
+    @Test func `a query respects locks, and follows the present rule in any format`() {
         let group: ShopGroup = .filled()
-        group.prepare(1, ["a/1", "SELECT 1"])
-        #expect(group.read("a", "SELECT v FROM t WHERE k GLOB 'a/*'") == "locked")
-        _ = group.split(off: "a/1")
+        group.prepare(1, ["{a}1", "SELECT 1"])
+        group.owned = KeyPart(allOf: .hash)
+        #expect(group.read("a", "SELECT v FROM t WHERE k GLOB '{a}*'") == "locked")
         for condition in ["= 'a/1'", "GLOB 'a/*'", "LIKE 'a/%'"] {
-            #expect(group.read("a", "SELECT v FROM t WHERE k \(condition)").contains("group"))
+            let reason: String = group.read("a", "SELECT v FROM t WHERE k \(condition)")
+            #expect(reason.contains("declares no partition key"), "\(reason)")
         }
     }
 
@@ -142,7 +144,7 @@ extension SQLGroup {
         #expect(group.values == "a=13 b=2 p=12")
         group.prepare(2, ["a", "REPLACE INTO u SELECT 'a', v, 'x' FROM t WHERE k = 'b'"])
         group.state.endTransactions { _ in true }
-        #expect(group.read("a", "SELECT * FROM u") == "a=2=x" && !group.state.isContended)
+        #expect(group.readAll("SELECT * FROM u") == "a=2=x" && !group.state.isContended)
     }
 
     @Test(arguments: ["cleaner", "merge", "time"])
@@ -186,7 +188,7 @@ extension SQLGroup {
         group.prepare(1, buy)
         group.migrate()
         var local = ShopGroup.Machine.Query(["b", "SELECT v FROM t WHERE k = 'a'"])
-        (local.lastLock, local.owned) = (.zero, group.owned)
+        local.lastLock = .zero
         #expect("\(group.state.answer(local))".contains("until its migration is done"))
         #expect(group.run("b", local.own[1]) == "locked")
         group.finish(1, "a")

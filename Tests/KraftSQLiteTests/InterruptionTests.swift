@@ -26,7 +26,7 @@ private struct Tallies: SQLiteModel {
 
     func answer(_ query: Query, in db: Database) throws -> Int {
         switch query {
-        case .total: try db.row("SELECT total FROM tallies", as: Int.self) ?? 0
+        case .total: try db.row("SELECT total FROM tallies WHERE name = 'ada'", as: Int.self) ?? 0
         case .longStatement: try db.row(Self.count, as: Int.self) ?? 0
         case .shortStatements: try (0..<20).map { try db.execute("SELECT \($0)") }.count
         case .catching: (try? answer(.longStatement, in: db)) ?? -1

@@ -1,6 +1,7 @@
 import KraftMachines
 import KraftRouting
 import KraftSeeds
+import RaftCore
 import Testing
 
 @testable import KraftSQLite
@@ -8,13 +9,16 @@ import Testing
 @Suite struct KeyAnalysisTests {
     private static let keys: [String] = ["a", "a/1", "b", "c"]
 
-    /// The answer of a query, and those of `keys` that are in its footprint.
+    /// The reply to an old entry, and those of `keys` that are in its footprint.
     private func run(_ call: [String], on machine: SQLiteMachine<Shop>) throws -> (
         answer: String, keys: [String]
     ) {
         var footprint: Footprint?
         let answer: String = try FootprintRecorder.record(besides: nil, into: &footprint) {
-            machine.answer([""] + call)
+            Result {
+                try machine.outcome(of: [""] + call, at: ApplyContext(index: 1), confinedTo: nil)
+                    .get()
+            }
         }.get()
         return (
             answer,
@@ -83,7 +87,9 @@ import Testing
                     ])
                 }
             }
-            made.queriedKeys = intersects ? KeyPart(allOf: .key) : nil
+            let level: AuditLevel = intersects ? .partitions : .footprints
+            made.confine(
+                to: KeyOwnership(part: KeyPart(allOf: .key), isEnforced: true, auditLevel: level))
             machines[keys] = made
             return made
         }
@@ -95,7 +101,8 @@ import Testing
             guard keys != Self.keys else { continue }
             narrowCount += 1
             #expect(
-                try machine(with: keys).answer(["", sql]).get() == answer, "seed \(seed): \(sql)")
+                try machine(with: keys).answer(["", sql], at: .zero).get() == answer,
+                "seed \(seed): \(sql)")
         }
         #expect(narrowCount > 40)
     }

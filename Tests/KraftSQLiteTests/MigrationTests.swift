@@ -160,11 +160,12 @@ private enum Chosen: SchemaHistory {
         throws
     {
         let rows = try machine("('a', 1)")
-        rows.confine(
-            to: .init(
-                part: KeyPart(allOf: .key), isEnforced: true,
-                auditLevel: lock == "format 5" ? .off : .writes))
+        let ownership = KeyOwnership(
+            part: KeyPart(allOf: .key), isEnforced: true,
+            auditLevel: lock == "format 5" ? .off : .writes)
+        rows.confine(to: ownership)
         var group = TransactionalMachine(rows)
+        group.follow(ownership)
         var context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: 1))
         let id = TransactionID(process: 1, number: 1)
         func prepare(_ key: String) throws -> Bool {

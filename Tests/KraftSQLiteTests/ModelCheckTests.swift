@@ -1,4 +1,5 @@
 import KraftMachines
+import KraftRouting
 import Synchronization
 import Testing
 
@@ -10,6 +11,7 @@ private struct Varied: SQLiteModel {
         """
     @TaskLocal static var keyColumns = ["t": "k"]
     @TaskLocal static var migrations: [SchemaMigration] = []
+    static let partitionKey = PartitionKey.wholeKeyspace
 
     static func key(of sql: String) -> String { "a" }
     func apply(_ sql: String, at context: ApplyContext, in db: Database) throws -> Int {

@@ -78,7 +78,7 @@ import Testing
 
     private static func makeStore(_ schema: Schema) throws -> Store {
         let store = try Store(schema, at: .temporary, cacheSizeBytes: 4 << 20)
-        try store.setNotesReads(true)
+        try store.setNotesReads(true, bindsCommands: false)
         try store.setKeyTriggers(true)
         try store.prepareForRollbacks()
         return store

@@ -10,6 +10,7 @@ struct Scripted: SQLiteModel {
     static var schema: String { chosen.script }
     static var keyColumns: [String: String] { chosen.keyColumns }
     static var migrations: [SchemaMigration] { chosen.migrations }
+    static let partitionKey = PartitionKey.wholeKeyspace
 
     static func key(of command: [String]) -> String { command[0] }
     static func key(of query: String) -> String? { nil }

@@ -103,6 +103,8 @@ final class SQLGroup<Model: ShopModel> {
     var state = Machine(SQLiteMachine(Model()))
     var owned = KeyPart(allOf: .key)
     var format: Int = Model.partitionKey.isDeclared ? 8 : 7
+    /// What the group's log declares.
+    var loggedKey: PartitionKey = Model.partitionKey
     var milliseconds: UInt64 = 1
 
     /// The keys a, b and p have the values 1, 2 and 10.
@@ -129,11 +131,12 @@ final class SQLGroup<Model: ShopModel> {
     /// Returns the reply, "locked", "done" for a transaction, or the reason of a refusal.
     @discardableResult
     func apply(_ entry: [UInt8]) -> String {
-        state.machine.confine(
-            to: KeyOwnership(
-                part: owned, isEnforced: true,
-                auditLevel: format > 7 ? .partitions : format > 6 ? .footprints : .writes,
-                partitionKey: Model.partitionKey))
+        let ownership = KeyOwnership(
+            part: owned, isEnforced: true,
+            auditLevel: [.writes, .footprints, .partitions, .positions][format - 6],
+            partitionKey: loggedKey)
+        state.machine.confine(to: ownership)
+        state.follow(ownership)
         let context = ApplyContext(index: LogIndex(1), time: GroupTime(milliseconds: milliseconds))
         var replies = ReplyBuffer()
         entry.withUnsafeBytes {
@@ -157,11 +160,16 @@ final class SQLGroup<Model: ShopModel> {
     @discardableResult
     func run(_ call: String...) -> String { apply(Self.encoding(call)) }
 
-    func read(_ call: String...) -> String {
+    func read(_ call: String...) -> String { answer(call, owning: owned) }
+
+    /// Answers as for `readAll`.
+    func readAll(_ sql: String) -> String { answer(["", sql], owning: nil) }
+
+    private func answer(_ call: [String], owning owned: KeyPart?) -> String {
         var query = Machine.Query(call)
         query.owned = owned
         return switch state.answer(query) {
-        case .own(let answer), .unlinked(let answer, _), .reported(let answer, _, _):
+        case .own(let answer), .reported(let answer, _):
             (try? answer.get()) ?? "\(answer)"
         case .locked, .overtaken: "locked"
         case .forbidden: "forbidden"
@@ -169,7 +177,7 @@ final class SQLGroup<Model: ShopModel> {
         }
     }
 
-    var values: String { read("a", "SELECT k, v FROM t") }
+    var values: String { readAll("SELECT k, v FROM t") }
 
     private func send(_ command: TransactionCommand) -> String {
         apply(Self.encoding(Machine.Command.transaction(command)))
@@ -206,7 +214,7 @@ final class SQLGroup<Model: ShopModel> {
 
     func split(off key: String) -> SQLGroup {
         let other = SQLGroup()
-        other.format = format
+        (other.format, other.loggedKey) = (format, loggedKey)
         other.owned = KeyPart(only: [Array(key.utf8)])
         other.state = state.split(off: other.owned)
         owned = owned.subtracting(other.owned)

@@ -1,4 +1,5 @@
 import KraftMachines
+import KraftRouting
 import KraftSQLite
 
 protocol SchemaHistory: Sendable { static var steps: [SchemaMigration] { get } }
@@ -8,6 +9,7 @@ struct Notes<Steps: SchemaHistory>: SQLiteModel {
     static var schema: String { "CREATE TABLE t (k TEXT PRIMARY KEY, v) WITHOUT ROWID" }
     static var keyColumns: [String: String] { ["t": "k"] }
     static var migrations: [SchemaMigration] { Steps.steps }
+    static var partitionKey: PartitionKey { .wholeKeyspace }
 
     static func key(of command: [String]) -> String { command[0] }
     static func key(of query: String?) -> String? { query }

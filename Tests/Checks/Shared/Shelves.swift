@@ -100,6 +100,7 @@ struct Console: SQLiteModel {
         CREATE TABLE child (k BLOB PRIMARY KEY REFERENCES t DEFERRABLE INITIALLY DEFERRED) WITHOUT ROWID;
         """
     static let keyColumns = ["t": "k", "stamped": "k", "child": "k"]
+    static let partitionKey = PartitionKey.wholeKeyspace
     var ignoresErrors = false
     var repliesWithErrors = false
 
