@@ -533,7 +533,7 @@ public struct ApplyWork {
         /// Keep the split-off state for the `SnapshotRestore` with this name, which follows in this
         /// turn. Nil if this node doesn't need that state.
         package let name: SnapshotName?
-        /// The parent's keys before the split; nil below `AuditLevel.partitions`.
+        /// The parent's keys before the split; nil unless the split may free its halves of their links.
         package let owned: KeyPart?
     }
 

@@ -175,7 +175,8 @@ extension Engine {
         guard keyRange.child == nil, let members = membership.forChild(keepsKinds: keepsKinds)
         else { throw .busy }
         let rules: GroupRules = groups[slot].rules
-        let owned: KeyPart? = rules.auditLevel >= .partitions ? keyRange.descriptor.owned : nil
+        let forgetsLinks: Bool = rules.auditLevel >= .partitions && !rules.partitionKey.isDeclared
+        let owned: KeyPart? = forgetsLinks ? keyRange.descriptor.owned : nil
         let descriptor = try keyRange.descriptor.split(off: part, at: epoch)
         let record = GroupRecord(
             name: new.name, incarnation: new.incarnation, replica: .initial, base: members,
