@@ -124,7 +124,7 @@ import Testing
         let cluster = SimulatedCluster(plan, isPlaced: isPlaced)
         let result: Result<Void, any Error>? = cluster.run {
             @Sendable func format() async -> FormatVersion? {
-                await cluster.node(1).inspect { $0.format }
+                await cluster.node(1).status().format
             }
             let old = try await cluster.open("t", Undeclared.self, on: cluster.nodes)
             #expect(try await old.propose(.init("a/1", "a/2")) == 1)
