@@ -33,10 +33,8 @@ public struct SimulationOptions: Sendable {
     /// The newest format that the nodes read. A new cluster begins in it.
     package var newestFormat: FormatVersion = .newest
     /// The nodes begin with a version of Kraft that reads only the oldest format. When they restart,
-    /// they are upgraded to one that reads `FormatVersion.rehearsal`, whatever `newestFormat` says.
+    /// they are upgraded to one that reads `newestFormat`.
     package var beginsWithOldestFormat = false
-    /// The newest format that any node will read, and that the cluster uses in the end.
-    package var finalFormat: FormatVersion { beginsWithOldestFormat ? .rehearsal : newestFormat }
     /// How many nodes found the cluster, counted from node 1; nil means all. The others are spare.
     package var founderCount: Int?
     package var foundingRule: FoundingRule = .atOnce

@@ -41,7 +41,7 @@ public struct EngineConfiguration: Sendable {
     public var limits = Limits()
     /// When snapshots are taken, and how they are transferred.
     public var snapshots = Snapshots()
-    /// Differs only in simulations of an upgrade: see `FormatVersion.rehearsal`.
+    /// Differs only in simulations of an upgrade, where a node stands in for an older version.
     package var newestFormat = FormatVersion.newest
     /// Makes `Engine.init` refuse a data folder of an older cluster with the reason `olderFolder`,
     /// before it changes anything. The driver can then run a `FormatProbe`.

@@ -23,11 +23,9 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     /// The format in which a call is whole or refused: it keeps to the keys that its machine
     /// declares, and a session knows the command of each number.
     package static let wholeCalls = FormatVersion(9)
-    /// A later format in which nothing differs. Only simulations use it, to rehearse an upgrade.
-    package static let rehearsal = FormatVersion(0x7FFF)
 
     /// Whether this version of Kraft can decode data of this format.
-    package var isKnown: Bool { self >= .early && self <= .newest || self == .rehearsal }
+    package var isKnown: Bool { self >= .early && self <= .newest }
 
     @inlinable public static func < (a: FormatVersion, b: FormatVersion) -> Bool {
         a.rawValue < b.rawValue

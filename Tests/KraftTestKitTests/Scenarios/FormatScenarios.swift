@@ -14,19 +14,19 @@ struct FormatScenarios {
             stage.simulation.kill(node)
             stage.simulation.restart(node)
         }
-        stage.expectSoon(stage.uses(.rehearsal))
+        stage.expectSoon(stage.uses(.newest))
         #expect(stage.write(on: stage.elect()).isDone)
         stage.curtain()
     }
 
     @Test func `a new cluster begins in the newest format although a founder is away`() {
-        let stage = Stage { $0.newestFormat = .rehearsal }
+        let stage = Stage()
         stage.simulation.kill(3)
         let leader: NodeID = stage.elect()
-        #expect(stage.simulation.format(on: leader) == .rehearsal)
+        #expect(stage.simulation.format(on: leader) == .newest)
         #expect(stage.write(on: leader).isDone)
         stage.simulation.restart(3)
-        stage.expectSoon(stage.uses(.rehearsal))
+        stage.expectSoon(stage.uses(.newest))
         stage.curtain()
     }
 }

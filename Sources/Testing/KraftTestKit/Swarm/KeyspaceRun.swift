@@ -369,7 +369,6 @@ extension KeyspaceRun {
     private func restartWithShortLogs() -> Bool {
         guard simulation.violations.isEmpty else { return false }
         simulation.note("all nodes restart with short logs")
-        simulation.options.newestFormat = simulation.options.finalFormat
         simulation.options.beginsWithOldestFormat = false
         simulation.options.snapshots.entryLimit = 5
         simulation.options.snapshots.tailEntries = 0
@@ -385,7 +384,7 @@ extension KeyspaceRun {
     /// Whether every node votes in every group, and the cluster has reached the newest format.
     /// Raising the format needs all nodes, so it must happen before any node dies.
     private var canSpareMinority: Bool {
-        nodes.allSatisfy { simulation.format(on: $0) == simulation.options.finalFormat }
+        nodes.allSatisfy { simulation.format(on: $0) == simulation.options.newestFormat }
             && groups(on: nodes[0]).allSatisfy { claim in
                 let name = claim.group.string
                 let voters = simulation.kinds(of: name).filter { $0.kind == .voter }

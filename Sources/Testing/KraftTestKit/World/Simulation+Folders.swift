@@ -111,7 +111,7 @@ extension Simulation {
         copy.losePower(.lost)
         copy.sizeBytes = .max
         var configuration = configuration(of: node)
-        configuration.newestFormat = options.finalFormat
+        configuration.newestFormat = options.newestFormat
         return try? EngineBox(
             Engine(configuration, directory: &copy, boot: .max, seed: 1, now: .zero))
     }

@@ -87,7 +87,7 @@ extension Simulation {
         configuration.limits = options.limits
         configuration.retention = options.retention
         configuration.snapshots = options.snapshots
-        configuration.newestFormat = options.finalFormat
+        configuration.newestFormat = options.newestFormat
         // Every other start runs the old version of Kraft, until some disk has a later format.
         if options.beginsWithOldestFormat, isFounder, node.bootEpoch % 2 == 1, rolledBack == nil,
             nodes.allSatisfy({ $0.disk.hasOldestFormat })

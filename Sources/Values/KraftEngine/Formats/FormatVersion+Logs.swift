@@ -25,12 +25,12 @@ extension FormatVersion {
 
     /// Throws `storage` unless a program whose newest format is `newest` can open a log of this
     /// one.
-    package func checkReadable(by newest: FormatVersion = .rehearsal) throws(KraftError) {
-        if self > newest || self > .newest && !isKnown {
+    package func checkReadable(by newest: FormatVersion = .newest) throws(KraftError) {
+        if self > newest {
             throw KraftError(
                 .storage,
                 "the data folder was written by a newer version of Kraft: it has format \(self), and "
-                    + "this version reads up to format \(FormatVersion.newest). Start the newer version on it"
+                    + "this version reads up to format \(newest). Start the newer version on it"
             )
         }
         guard isKnown else {

@@ -16,7 +16,7 @@ enum LogMigration {
     /// errors, and `storage` for a format that can't be read.
     static func load(
         _ number: UInt64, from directory: inout some LogDirectory,
-        newest: FormatVersion = .rehearsal
+        newest: FormatVersion = .newest
     ) throws(KraftError) -> (block: Block, isConverted: Bool) {
         let block = try directory.load(segment: number)
         try SegmentHeader.format(block.bytes)?.checkReadable(by: newest)
