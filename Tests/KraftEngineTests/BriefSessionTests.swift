@@ -93,6 +93,7 @@ struct BriefSessionTests {
                 case .new: try #require(done.insert(tag).inserted)
                 case .repeated: repeats += 1
                 case .expired, .forgotten: refusals += 1
+                case .usedByAnother: Issue.record("the commands have no fingerprints")
                 }
             }
         }

@@ -199,6 +199,7 @@ struct SessionTableTests {
                 case .repeated(_, .refused): seen.refused += 1
                 case .repeated: seen.repeats += 1
                 case .forgotten: seen.forgotten += 1
+                case .usedByAnother: Issue.record("the commands have no fingerprints")
                 case .expired:
                     seen.expired += 1
                     let place = Int(tag.session.rawValue % 100) - 1

@@ -24,6 +24,10 @@ struct SessionTests {
                 let group = groups[Int(number) % 3]
                 #expect(try await group.propose(1, session: session) == number)
             }
+            let numbered = await #expect(throws: KraftError.self) {
+                try await groups[0].proposeIndexed(2, session: session.id, sequence: 1)
+            }
+            #expect(numbered?.commandRefusal == .usedNumber)
             try await session.touch()
             try await session.close()
             let error = await #expect(throws: KraftError.self) {
@@ -54,6 +58,10 @@ struct SessionTests {
             for group in groups {
                 let again = try await group.proposeIndexed(5, session: id, sequence: 1)
                 #expect(again == first)
+                let another = await #expect(throws: KraftError.self) {
+                    try await group.proposeIndexed(6, session: id, sequence: 1)
+                }
+                #expect(another?.commandRefusal == .usedNumber && another?.code == .badRequest)
             }
             #expect(try await groups[0].read(.sum) == 105)
             let other = await #expect(throws: KraftError.self) {

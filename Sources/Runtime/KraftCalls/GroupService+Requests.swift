@@ -31,16 +31,17 @@ extension GroupService {
         call.attempt.allowedPrefixes = request.allowedPrefixes
         call.attempt.deadline = host.now + .milliseconds(request.timeoutMilliseconds)
         do throws(KraftError) {
-            try begin(request.work, call, group, keyspace)
+            try begin(request, call, group, keyspace)
         } catch {
             call.failed(error)
         }
     }
 
     private func begin(
-        _ work: KeyspaceRequest.Work, _ call: GroupCall, _ group: GroupContact,
+        _ request: KeyspaceRequest, _ call: GroupCall, _ group: GroupContact,
         _ keyspace: HostedKeyspace
     ) throws(KraftError) {
+        let work: KeyspaceRequest.Work = request.work
         // Session 0 asks for the start time of a brief session, which needs no log entry and so no
         // replica. An empty reply means that there can be no such session.
         if case .open(session: 0) = work {
@@ -77,6 +78,7 @@ extension GroupService {
             (call.attempt.payload, call.attempt.epoch) = (command, Epoch(epoch))
             if session != 0 {
                 call.attempt.tag = SessionTag(session: SessionID(session), sequence: sequence)
+                call.attempt.tag?.fingerprint = request.fingerprint
             }
             try keyspace.validate(call.attempt, for: group.name, on: self)
         case .read(let query, let freshness, let epoch):

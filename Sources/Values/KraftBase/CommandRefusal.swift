@@ -9,6 +9,10 @@ package struct CommandRefusal: Hashable, Sendable {
     package static let valueLimitBytes: Int = 16_384
     private static let separator: UInt8 = 0xFF
     package static let unexplained = CommandRefusal("the state machine has refused the command")
+    /// For a command that differs from the one that has used its number in a session.
+    package static let usedNumber = CommandRefusal(
+        "the session has used this number for another command or transaction, so this one had no "
+            + "effect: give it a new number, or repeat the first one unchanged")
 
     package private(set) var bytes: [UInt8]
 

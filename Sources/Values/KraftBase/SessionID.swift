@@ -22,6 +22,9 @@ public struct SessionTag: Hashable, Sendable {
     public var session: SessionID
     /// From 1, below 2^62. Retries of a command use the same number; new commands use higher ones.
     public var sequence: UInt64
+    /// A hash of what the caller has asked for, by which a group refuses another command under a
+    /// used number. It is 0 if there is none, as in pooled sessions, which use no number twice.
+    @usableFromInline package var fingerprint: UInt32 = 0
 
     @inlinable
     public init(session: SessionID, sequence: UInt64) {

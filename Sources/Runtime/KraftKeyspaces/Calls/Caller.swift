@@ -342,6 +342,9 @@ package final class Caller: @unchecked Sendable {
         if call.trace.isRecorded { request.trace = call.trace.span?.context.fields ?? [:] }
         if call.attempt.isForAllGroups { request.isForAllGroups = true }
         if let closure = call.attempt.closure { request.closure = closure }
+        if let tag = call.attempt.tag, tag.fingerprint != 0 {
+            request.fingerprint = tag.fingerprint
+        }
         call.trace.attemptCount += 1
         let start = network.now
         (call.attempt.node, call.progress.isInFlight) = (node, true)

@@ -97,7 +97,8 @@ public final class LoopKeyspace: Sendable {
         timeout: Nanoseconds, _ call: GroupCall
     ) {
         (call.attempt.work, call.attempt.payload) = (.write, command)
-        caller.start(call, to: .key(key), in: table, session: session, timeout: timeout)
+        caller.start(
+            call, to: .key(key), in: table, session: session.covering(command), timeout: timeout)
     }
 
     /// Answers the call's query (`GroupCall.encodedQuery`) from the group that owns the key.
@@ -119,7 +120,8 @@ public final class LoopKeyspace: Sendable {
     ) {
         (call.attempt.work, call.attempt.payload) = (.write, command)
         caller.start(
-            call, to: .route(route, ownerIndex: place), in: table, session: session,
+            call, to: .route(route, ownerIndex: place), in: table,
+            session: session.covering(command),
             timeout: timeout)
     }
 
@@ -178,7 +180,8 @@ public final class LoopKeyspace: Sendable {
         describedBy describe: (() -> String?)?,
         then: @escaping (Transaction.Outcome) -> Void
     ) {
-        let run = TransactionRun(transaction, in: [table], session: session, by: caller)
+        let run = TransactionRun(
+            transaction, in: [table], session: session?.covering(transaction), by: caller)
         run.trace.describeRequest = describe
         run.waitsInLine = isContended
         run.whenLocked = whenLocked
@@ -195,9 +198,11 @@ public final class LoopKeyspace: Sendable {
         } catch { return .failed(error) }
         return await caller.onLoop(or: .failed(.loopHasEnded)) {
             [self, parent = TraceContext.current] then in
-            TransactionRun(transaction, in: [table], session: session, by: caller)
-                .start(
-                    timeout: Nanoseconds(timeout), keepsRetrying: false, under: parent, then: then)
+            TransactionRun(
+                transaction, in: [table], session: session?.covering(transaction), by: caller
+            )
+            .start(
+                timeout: Nanoseconds(timeout), keepsRetrying: false, under: parent, then: then)
         }
     }
 

@@ -5,8 +5,8 @@ import Synchronization
 ///
 /// Number the transactions from 1. After `outcomeUnknown`, repeat the transaction with the same
 /// number. The transaction then takes effect if it hasn't yet, and returns the same replies if it
-/// has. While a number has no answer, use only the 255 numbers that follow it. A session that runs
-/// no transaction for 30 seconds may expire.
+/// has. Other commands under a used number are refused. While a number has no answer, use only the
+/// 255 numbers that follow it. A session that runs no transaction for 30 seconds may expire.
 ///
 /// If a group has no room for another opened session, you get a brief session, which groups
 /// remember for a shorter time. In a brief session, repeat a transaction within 20 seconds of its
@@ -50,7 +50,7 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
     ///   a lock: then nothing took effect, and the number is used up. If the number was used before
     ///   and the groups don't report that outcome, the error is `outcomeUnknown`, or
     ///   `sessionExpired` if the session has expired. In both cases the earlier submission may have
-    ///   taken effect.
+    ///   taken effect. `badRequest` if the number was used for other commands.
     @discardableResult
     public func transaction(
         _ commands: [Schema.Command], number: UInt64, timeout: Duration? = nil
@@ -62,8 +62,25 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
         if history.withLock({ $0.needsStartTime(at: Environment.now) }) {
             await renewStartTime(deadline: deadline)
         }
-        let (need, isRepeated) = history.withLock { ($0.need(at: Environment.now), $0.use(number)) }
-        switch need {
+        var fingerprint = Fingerprint()
+        for command in commands { fingerprint.add(command: command) }
+        let (isRepeated, isOwn): (Bool, Bool) = history.withLock {
+            ($0.use(number), $0.claim(number, for: fingerprint))
+        }
+        guard isOwn else { throw KraftError(CommandRefusal.usedNumber, group: nil) }
+        do throws(KraftError) {
+            return try await submit(commands, number, isRepeated: isRepeated, deadline: deadline)
+        } catch {
+            history.withLock { $0.release(number, after: error) }
+            throw error
+        }
+    }
+
+    private func submit(
+        _ commands: [Schema.Command], _ number: UInt64, isRepeated: Bool,
+        deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> [Schema.Reply] {
+        switch history.withLock({ $0.need(at: Environment.now) }) {
         case .nothing: break
         case .renewal:
             do throws(KraftError) { try await open(deadline: deadline) } catch {

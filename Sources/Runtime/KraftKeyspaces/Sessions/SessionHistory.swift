@@ -3,6 +3,7 @@
 ///
 /// The session needs this state to recognize a retry. A retry must carry the same tag (session and
 /// number) as the first attempt, and its failure doesn't prove that the transaction had no effect.
+/// Another transaction under a used number is refused here, since only one group knows each number.
 ///
 /// A session is *opened* by an entry in each group's log, or else it is *brief*. A brief session
 /// needs no such entry: its tags carry a start time, and groups refuse one that is too old.
@@ -15,6 +16,9 @@ struct SessionHistory: Sendable {
     /// A ring: element `i` is the highest used number that equals `i` modulo the ring's size, or 0.
     /// A lower number with the same remainder has left the window that groups remember.
     private var numbers = [UInt64](repeating: 0, count: SessionNumbers.limit)
+    /// `claims[i]` is the transaction that has `numbers[i]`; nil if that has failed without a trace.
+    private var claims = [(fingerprint: Fingerprint, isRepeated: Bool)?](
+        repeating: nil, count: SessionNumbers.limit)
     /// Nil unless the session is brief. Holds the start time for unused numbers, and when that
     /// start time was requested.
     private var briefStart: (startTime: GroupTime, since: ContinuousClock.Instant)?
@@ -51,12 +55,12 @@ struct SessionHistory: Sendable {
         briefStart = (startTime, time)
     }
 
-    /// The tag that every attempt with this number carries. Call `use` first. Nil if the session is
-    /// brief and the number's start time has left the ring.
+    /// The tag that every attempt with this number carries. Call `use` first. Nil if the number
+    /// has left the ring, so that a repetition can't be told from another transaction.
     func tag(of number: UInt64, in id: SessionID) -> SessionTag? {
-        guard briefStart != nil else { return SessionTag(session: id, sequence: number) }
         let index = Int(number % UInt64(numbers.count))
         guard numbers[index] == number else { return nil }
+        guard briefStart != nil else { return SessionTag(session: id, sequence: number) }
         return SessionTag(brief: id, born: startTimes[index], number: number)
     }
 
@@ -65,8 +69,28 @@ struct SessionHistory: Sendable {
     mutating func use(_ number: UInt64) -> Bool {
         let index = Int(number % UInt64(numbers.count))
         guard numbers[index] < number else { return true }
-        numbers[index] = number
+        (numbers[index], claims[index]) = (number, nil)
         startTimes[index] = briefStart?.startTime ?? .zero
         return false
+    }
+
+    /// Gives a number to the transaction with this fingerprint. Call `use` first. Returns false if
+    /// another transaction has the number.
+    mutating func claim(_ number: UInt64, for fingerprint: Fingerprint) -> Bool {
+        let index = Int(number % UInt64(numbers.count))
+        guard numbers[index] == number else { return true }
+        guard claims[index]?.fingerprint ?? fingerprint == fingerprint else { return false }
+        claims[index] = (fingerprint, isRepeated: claims[index] != nil)
+        return true
+    }
+
+    /// Frees a number for another transaction, if its only submission has failed with an error that
+    /// doesn't use it up.
+    mutating func release(_ number: UInt64, after error: KraftError) {
+        let index = Int(number % UInt64(numbers.count))
+        guard numbers[index] == number, claims[index]?.isRepeated == false,
+            error.code != .outcomeUnknown, error.code != .conflict
+        else { return }
+        claims[index] = nil
     }
 }

@@ -188,7 +188,9 @@ public struct SpanningTransaction: Sendable {
     ) async -> Transaction.Outcome {
         do throws(KraftError) {
             try await PlainCall.write.admit(mayBeRepeated: session != nil)
-            return try await outcome(of: encoded(after: first), session, isRepeated: false, timeout)
+            return try await outcome(
+                of: encoded(after: first), covered(session, after: first), isRepeated: false,
+                timeout)
         } catch {
             return .failed(error)
         }
@@ -203,9 +205,17 @@ public struct SpanningTransaction: Sendable {
         guard !keyspaces.isEmpty, hasOneOwner,
             let transaction = try? encoded(after: first)
         else { return false }
-        makeRun(transaction, session, isRepeated: false)
+        makeRun(transaction, covered(session, after: first), isRepeated: false)
             .start(timeout: timeout, keepsRetrying: true, under: nil, then: then)
         return true
+    }
+
+    /// Adds `first` and the commands' keys to a tag's fingerprint. The commands themselves don't
+    /// count, because a service may draw an id for each submission.
+    private func covered(_ session: SessionTag?, after first: Transaction) -> SessionTag? {
+        session?.covering(first).covering { hash in
+            for command in commands { hash.add(bytes: command.key) }
+        }
     }
 
     private var hasOneOwner: Bool {

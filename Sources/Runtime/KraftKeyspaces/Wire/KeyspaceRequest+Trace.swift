@@ -3,6 +3,7 @@
 extension KeyspaceRequest {
     private static var allGroupsField: String { "!all" }
     private static var closureField: String { "!closure" }
+    private static var fingerprintField: String { "!fingerprint" }
 
     /// See `Attempt.isForAllGroups`. It travels among the first fields.
     package var isForAllGroups: Bool {
@@ -14,6 +15,12 @@ extension KeyspaceRequest {
     package var closure: ClosureQuery? {
         get { trace.isEmpty ? nil : trace[Self.closureField].flatMap(ClosureQuery.init) }
         set { set(Self.closureField, to: newValue?.text) }
+    }
+
+    /// The `SessionTag.fingerprint` of a command. It travels in the same way.
+    package var fingerprint: UInt32 {
+        get { trace.isEmpty ? 0 : trace[Self.fingerprintField].flatMap { UInt32($0) } ?? 0 }
+        set { set(Self.fingerprintField, to: newValue == 0 ? nil : "\(newValue)") }
     }
 
     private mutating func set(_ field: String, to value: String?) {

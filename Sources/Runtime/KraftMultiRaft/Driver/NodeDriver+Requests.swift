@@ -69,7 +69,7 @@ extension NodeDriver {
         }
     }
 
-    /// `bytes` holds the session's id and the sequence number, 8 bytes each, and then the command.
+    /// `bytes` holds the tag's session, sequence and fingerprint, 8 bytes each, and then the command.
     private func proposeInSession(
         _ submission: Submission, _ slot: GroupSlot, _ bytes: UnsafeRawBufferPointer,
         _ token: RequestToken
@@ -77,9 +77,10 @@ extension NodeDriver {
         func load(_ offset: Int) -> UInt64 {
             UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
         }
+        var tag = SessionTag(session: SessionID(load(0)), sequence: load(8))
+        tag.fingerprint = UInt32(load(16))
         engine.propose(
-            slot, UnsafeRawBufferPointer(rebasing: bytes[16...]),
-            session: SessionTag(session: SessionID(load(0)), sequence: load(8)),
+            slot, UnsafeRawBufferPointer(rebasing: bytes[24...]), session: tag,
             route: submission.route, token: token, deadline: submission.deadline, now: now)
     }
 

@@ -63,7 +63,9 @@ extension Group {
         let deadline = ContinuousClock.now + timeout
         let sequence = try await session.window.take(deadline: deadline)
         defer { session.window.answered(sequence) }
-        let tag = SessionTag(session: session.id, sequence: sequence)
+        // The window issues each number once, so the command needn't be hashed. This fingerprint
+        // differs from that of any command that a caller numbers itself in the same session.
+        let tag: SessionTag = SessionTag(session: session.id, sequence: sequence).covering { _ in }
         do throws(KraftError) {
             let call = try await finalCall(command, tag, route, timeout: deadline - .now)
             session.keepAlive.wasUsed()
@@ -85,7 +87,8 @@ extension Group {
     /// - Returns: The command's index in the log, and the state machine's reply.
     /// - Throws: Also `outcomeUnknown` if the number is too old for the group to remember, and
     ///   `conflict` if a transaction had locked the key. After that conflict the command had no
-    ///   effect, and must be sent again with another number.
+    ///   effect, and must be sent again with another number. `badRequest` if the session has used
+    ///   the number for another command.
     public func proposeIndexed(
         _ command: S.Command, session: SessionID, sequence: UInt64, route: Epoch? = nil,
         timeout: Duration? = nil
@@ -93,7 +96,8 @@ extension Group {
         let tag = SessionTag(session: session, sequence: sequence)
         guard tag.isValid else { throw badSequence }
         return try await proposeIndexed(
-            command, as: tag, route: route, timeout: timeout ?? requestTimeout)
+            command, as: tag.covering { $0.add(command: command) }, route: route,
+            timeout: timeout ?? requestTimeout)
     }
 
     /// Proposes any value that the state machine can decode and answers with a `Reply`. The tag
@@ -187,6 +191,7 @@ extension Group {
         var writer = ByteWriter(capacity: 80)
         writer.write(tag.session.rawValue)
         writer.write(tag.sequence)
+        writer.write(UInt64(tag.fingerprint))
         command.encode(into: &writer)
         let bytes = writer
         let deadline = ContinuousClock.now + timeout

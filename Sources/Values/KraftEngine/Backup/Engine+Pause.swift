@@ -66,7 +66,7 @@ struct WritePause: Hashable {
     @inline(never)
     func verdict(on payload: UnsafeRawBufferPointer, _ kind: EntryKind) -> Verdict {
         guard steps != .absent, kind == .command || kind == .sessionCommand else { return .waits }
-        var reader = ByteReader(.init(rebasing: payload.dropFirst(kind.proposalHeaderSize)))
+        var reader = ByteReader(.init(rebasing: payload.dropFirst(kind.headerSize(of: payload))))
         guard steps == .plain || reader.skipTransactionMark(),
             let step = try? TransactionCommand(from: &reader)
         else { return .waits }

@@ -31,7 +31,7 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
             Machine.traits.audited?.recast(machine).keys(every: sliceSizeBytes)
             ?? machine.borders(in: KeyPart(allOf: .key), every: sliceSizeBytes)
         remainders = [Remainder(machine: machine, borders: borders[...])]
-        (self.time, self.version, self.sessions) = (time, version, sessions)
+        (self.time, self.version, self.sessions) = (time, version, sessions?.withoutFingerprints)
     }
 
     /// All keys of the group, until the first piece is taken.

@@ -34,11 +34,13 @@ extension EngineState {
     }
 
     /// The same sessions and time, but for another group. If the owner has an epoch of its own, the
-    /// old group's key ranges are dropped, and the rules that don't belong to its data.
+    /// old group's key ranges are dropped, and so are the sessions' fingerprints and the rules that
+    /// don't belong to its data.
     func owned(by owner: SnapshotOwner) -> EngineState {
         EngineState(
             name: owner.name, incarnation: owner.incarnation, epoch: owner.epoch ?? epoch,
-            time: time, configuration: owner.configuration, sessions: sessions,
+            time: time, configuration: owner.configuration,
+            sessions: owner.epoch == nil ? sessions : sessions?.withoutFingerprints,
             keyRange: owner.epoch == nil ? keyRange : nil,
             rules: owner.epoch == nil ? rules : rules.ofAdopter(declaring: owner.partitionKey))
     }

@@ -196,7 +196,7 @@ extension Engine {
         guard kind != .session, kind != .keyRange else {
             return kind == .session || rejection(toOrder: payload, slot) == nil
         }
-        let command = UnsafeRawBufferPointer(rebasing: payload[kind.proposalHeaderSize...])
+        let command = UnsafeRawBufferPointer(rebasing: payload[kind.headerSize(of: payload)...])
         return checks.allows(command, slot)
     }
 }

@@ -65,7 +65,7 @@ extension Engine {
             // Kraft's own groups (the directory, access tokens) are needed to fix a full node.
             !groups[slot].name.string.hasPrefix("kraft.")
         else { return false }
-        let command = UnsafeRawBufferPointer(rebasing: payload[kind.proposalHeaderSize...])
+        let command = UnsafeRawBufferPointer(rebasing: payload[kind.headerSize(of: payload)...])
         return checks.addsData(command, slot)
     }
 

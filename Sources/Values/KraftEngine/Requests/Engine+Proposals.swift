@@ -36,7 +36,7 @@ extension Engine {
     ) {
         let limits = configuration.limits
         if let reason = refusal(ofAll: kind, slot) { return refuse(origin, reason) }
-        guard command.count - kind.proposalHeaderSize <= limits.commandSizeBytes else {
+        guard command.count - kind.headerSize(of: command) <= limits.commandSizeBytes else {
             return refuse(origin, .tooLarge)
         }
         let hasRoom: Bool =

@@ -38,12 +38,17 @@ struct BriefSessions: Sendable {
     struct Command {
         let key: Key
         let number: UInt64
+        let fingerprint: UInt32
 
         /// Nil for a command of a session that was opened.
         init?(_ tag: SessionTag) {
             guard let (startTime, number) = tag.brief else { return nil }
             key = Key(startTime: startTime.milliseconds, id: tag.session)
-            self.number = number
+            (self.number, fingerprint) = (number, tag.fingerprint)
+        }
+
+        func record(at index: LogIndex) -> SessionTable.Record {
+            SessionTable.Record(sequence: number, index: index, fingerprint: fingerprint)
         }
     }
 
@@ -66,7 +71,7 @@ struct BriefSessions: Sendable {
     func fate(of command: Command) -> SessionTable.Fate {
         guard command.key > horizon else { return .expired }
         guard let index = position(of: command.key) else { return .new }
-        return entries[index].session.fate(of: command.number)
+        return entries[index].session.fate(of: command.number, fingerprint: command.fingerprint)
     }
 
     /// Records a command whose fate is `new`.
@@ -80,14 +85,14 @@ struct BriefSessions: Sendable {
                     session: Session(openedAt: index, ttl: timeToLive, lastUse: clock)),
                 at: position)
         }
-        entries[position].session.insert(.init(sequence: command.number, index: index))
+        entries[position].session.insert(command.record(at: index))
         makeRoom()
     }
 
     /// See `SessionTable.recordIfNext`.
     mutating func append(_ command: Command, at index: LogIndex) -> Bool {
         find(command.key)
-            && entries[latest].session.append(.init(sequence: command.number, index: index))
+            && entries[latest].session.append(command.record(at: index))
     }
 
     /// Lends a command's session; nil if that has ended.
@@ -161,6 +166,10 @@ struct BriefSessions: Sendable {
 
     private mutating func makeRoom() {
         while count > BriefSessions.limit { horizon = entries.removeFirst().key }
+    }
+
+    mutating func dropFingerprints() {
+        for index in entries.indices { entries[index].session.dropFingerprints() }
     }
 
     mutating func delayExpiry(by span: UInt64) {

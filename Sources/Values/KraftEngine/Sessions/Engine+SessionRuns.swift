@@ -6,7 +6,7 @@ import RaftCore
 /// single commands would make of it, because replicas divide their logs differently.
 extension Engine {
     /// Collects the entries that differ from the last command only by rising sequences and their own
-    /// commands. Returns their number and size.
+    /// commands. Returns their number and size. Commands with a fingerprint form no runs.
     ///
     /// - Parameter previous: The payload of the entry before `indexes`.
     @inline(never)
@@ -15,7 +15,7 @@ extension Engine {
         _ indexes: Range<LogIndex>, of slot: GroupSlot
     ) -> (count: Int, sizeBytes: Int) {
         let position: Int = applyScratch.count
-        guard let first = SessionEntry.command(previous),
+        guard let first = SessionEntry.command(previous), first.tag.fingerprint == 0,
             let brief = BriefSessions.Command(first.tag),
             let executed = applyScratch.entries.last, executed.index.next == indexes.lowerBound
         else { return (0, 0) }

@@ -17,12 +17,15 @@ extension Engine {
     /// The proposal is refused with `sessionExpired` if the session isn't open when the entry is
     /// applied. It ends as `forgotten` if `SessionTable` no longer has the sequence or its reply.
     /// The session doesn't remember a `staleRoute` refusal, so the caller may retry that command
-    /// with the same sequence.
+    /// with the same sequence. From format 9 on, the proposal is refused if the session has used the
+    /// sequence with another fingerprint.
     package mutating func propose(
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session tag: SessionTag,
         route: Epoch? = nil, token: RequestToken, deadline: Instant, now: Instant
     ) {
         guard tag.isSound else { return refuse(.local(token), .malformed) }
+        var tag: SessionTag = tag
+        if tag.fingerprint != 0, format < .wholeCalls { tag.fingerprint = 0 }
         proposeEntry(slot, .sessionCommand, token: token, deadline: deadline) { writer in
             SessionEntry.write(tag, route: route?.rawValue ?? 0, command, into: &writer)
         }
@@ -118,6 +121,7 @@ extension Engine {
         case .repeated(let first, let reply):
             rare.sessionRepeats += 1
             note = repetition(sessions, command.tag, index, first, reply)
+        case .usedByAnother: note = .ended(index: index, .refusedByMachine(.usedNumber))
         case .forgotten:
             rare.sessionRepeatsForgotten += 1
             note = .ended(index: index, .forgotten)
@@ -241,10 +245,11 @@ extension Engine {
 }
 
 extension EntryKind {
-    /// How many bytes an entry of this kind may hold in addition to a client's command.
-    var proposalHeaderSize: Int {
+    /// How many bytes a valid proposal of this kind may hold in addition to a client's command.
+    @inline(__always)
+    func headerSize(of proposal: UnsafeRawBufferPointer) -> Int {
         switch self {
-        case .sessionCommand: SessionEntry.commandHeaderSize
+        case .sessionCommand: SessionEntry.commandOffset(in: proposal)
         // Has its own limit, and contains no client command.
         case .session: SessionEntry.changeHeaderSize + 8 * SessionChange.touchLimit
         default: 0

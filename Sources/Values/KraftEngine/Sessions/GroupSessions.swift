@@ -48,7 +48,9 @@ final class GroupSessions {
     /// The position in the batch of a command that has no reply yet.
     func position(of tag: SessionTag) -> Int? {
         for note in notes.reversed() {
-            if case .executed(let ticket, let position) = note, ticket.tag == tag {
+            if case .executed(let ticket, let position) = note, ticket.tag.session == tag.session,
+                ticket.tag.sequence == tag.sequence
+            {
                 return position
             }
             if case .run(let before, let positions) = note, before.session == tag.session,

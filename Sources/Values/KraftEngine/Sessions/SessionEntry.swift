@@ -9,6 +9,8 @@ import RaftCore
 enum SessionEntry {
     /// The header of a command: stamp, session, sequence, and the epoch of its route (0: none).
     static let commandHeaderSize = 32
+    /// This bit of the sequence says that 4 bytes of `SessionTag.fingerprint` follow the header.
+    private static let fingerprintFlag: UInt64 = 1 << 63
     /// The header of a change: stamp and type of change.
     static let changeHeaderSize = 9
 
@@ -32,17 +34,28 @@ enum SessionEntry {
         UInt64(littleEndian: payload.loadUnaligned(as: UInt64.self))
     }
 
+    /// How many bytes precede the client's command. The payload must be valid.
+    @inline(__always)
+    static func commandOffset(in payload: UnsafeRawBufferPointer) -> Int {
+        let sequence = UInt64(
+            littleEndian: payload.loadUnaligned(fromByteOffset: 16, as: UInt64.self))
+        return sequence & fingerprintFlag == 0 ? commandHeaderSize : commandHeaderSize + 4
+    }
+
     // MARK: Writing
 
     static func write(
         _ tag: SessionTag, route: UInt64, _ command: UnsafeRawBufferPointer,
         into writer: inout ByteWriter
     ) {
-        withUnsafeBytes(of: header(tag, route: route)) { writer.write(raw: $0) }
+        var header: (UInt64, UInt64, UInt64, UInt64) = header(tag, route: route)
+        if tag.fingerprint != 0 { header.2 |= fingerprintFlag.littleEndian }
+        withUnsafeBytes(of: header) { writer.write(raw: $0) }
+        if tag.fingerprint != 0 { writer.write(tag.fingerprint) }
         writer.write(raw: command)
     }
 
-    /// The bytes that precede a command, with a stamp of 0.
+    /// The bytes that precede a command that has no fingerprint, with a stamp of 0.
     @inline(__always)
     static func header(_ tag: SessionTag, route: UInt64) -> (UInt64, UInt64, UInt64, UInt64) {
         (0, tag.session.rawValue.littleEndian, tag.sequence.littleEndian, route.littleEndian)
@@ -86,8 +99,21 @@ enum SessionEntry {
             stamp: load(0),
             tag: SessionTag(session: SessionID(load(8)), sequence: load(16)), route: load(24),
             bytes: UnsafeRawBufferPointer(rebasing: payload[commandHeaderSize...]))
-        guard command.stamp < ByteReader.numberLimit, command.tag.isSound else { return nil }
-        return command
+        guard command.stamp < ByteReader.numberLimit else { return nil }
+        return command.tag.isSound ? command : takingFingerprint(from: command)
+    }
+
+    /// Moves the fingerprint from the start of a command's bytes to its tag. Nil if it has none.
+    @inline(never)
+    private static func takingFingerprint(from flagged: Command) -> Command? {
+        guard flagged.tag.sequence & fingerprintFlag != 0, flagged.bytes.count >= 4 else {
+            return nil
+        }
+        var command: Command = flagged
+        command.tag.sequence &= ~fingerprintFlag
+        command.tag.fingerprint = UInt32(littleEndian: flagged.bytes.loadUnaligned(as: UInt32.self))
+        command.bytes = UnsafeRawBufferPointer(rebasing: flagged.bytes[4...])
+        return command.tag.isSound && command.tag.fingerprint != 0 ? command : nil
     }
 
     /// Nil for anything that `write` could not have written.

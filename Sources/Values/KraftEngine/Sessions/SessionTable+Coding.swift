@@ -11,6 +11,8 @@ extension SessionTable {
     fileprivate static let refusedByte: UInt8 = 1
     fileprivate static let droppedByte: UInt8 = 2
     fileprivate static let explainedByte: UInt8 = 3
+    /// Precedes the fingerprint of a record that has one. One of the bytes above follows that.
+    fileprivate static let fingerprintByte: UInt8 = 4
     private static let renewalFlag: UInt8 = 1
     private static let briefFlag: UInt8 = 2
 
@@ -123,6 +125,10 @@ extension SessionTable.Record {
         writer.write(sequence)
         writer.write(index.rawValue)
         writer.write(replyStart)
+        if fingerprint != 0 {
+            writer.write(SessionTable.fingerprintByte)
+            writer.write(fingerprint)
+        }
         switch reply {
         case .awaited: preconditionFailure("encodes a table while its machine is working")
         case .kept(let bytes), .explained(let bytes):
@@ -136,7 +142,12 @@ extension SessionTable.Record {
     fileprivate init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         self.init(sequence: try reader.readNumber(), index: LogIndex(try reader.readNumber()))
         replyStart = try reader.readNumber()
-        switch try reader.read(UInt8.self) {
+        var kind: UInt8 = try reader.read()
+        if kind == SessionTable.fingerprintByte {
+            (fingerprint, kind) = (try reader.read(), try reader.read())
+            guard fingerprint != 0 else { throw ByteReader.Malformed() }
+        }
+        switch kind {
         case SessionTable.keptByte:
             reply = .kept(Array(try reader.readBlob(limit: Int(SessionTable.replyLimitBytes))))
         case SessionTable.explainedByte:

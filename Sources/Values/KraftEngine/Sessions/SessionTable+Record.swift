@@ -15,9 +15,18 @@ extension SessionTable {
         var index: LogIndex
         /// Where its reply starts in the session's total reply bytes.
         var replyStart: UInt64 = 0
+        /// See `SessionTag.fingerprint`.
+        var fingerprint: UInt32
         private var stored: Stored = .other(.awaited)
 
-        init(sequence: UInt64, index: LogIndex) { (self.sequence, self.index) = (sequence, index) }
+        init(sequence: UInt64, index: LogIndex, fingerprint: UInt32 = 0) {
+            (self.sequence, self.index, self.fingerprint) = (sequence, index, fingerprint)
+        }
+
+        /// Whether a command with this fingerprint is certainly another one.
+        func differs(from other: UInt32) -> Bool {
+            fingerprint != other && fingerprint != 0 && other != 0
+        }
 
         var reply: Reply {
             get {

@@ -94,6 +94,14 @@ extension SessionTable.Session {
                 next = own[mine]
             } else if mine == own.count {
                 next = other.records[theirs]
+            } else if own[mine].sequence == other.records[theirs].sequence,
+                own[mine].differs(from: other.records[theirs].fingerprint)
+            {
+                // Two commands have used the number in different groups. Neither may be told that
+                // it had no effect, or get the other's reply.
+                var both = Record(sequence: own[mine].sequence, index: own[mine].index)
+                both.reply = .dropped
+                next = both
             } else if own[mine].sequence == other.records[theirs].sequence {
                 // Both groups have the record, from an earlier move of keys. One group may have
                 // dropped the reply while the other still has it.

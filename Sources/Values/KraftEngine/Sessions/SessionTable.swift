@@ -8,6 +8,7 @@ import RaftCore
 /// the log may hold the command twice. The client therefore tags each command with a session and a
 /// sequence number. The table remembers the tags that it has seen, with their replies. A repeated
 /// command gets the stored reply and never reaches the state machine (dissertation section 6.3).
+/// A command that has another fingerprint than the first with its tag is refused.
 ///
 /// The table is replicated state beside the user's machine. Only committed entries change it, and
 /// it is the same on every replica. For that reason, time is the group's clock, in milliseconds,
@@ -91,6 +92,8 @@ struct SessionTable: Sendable {
         case new
         /// The command was already committed at `index`.
         case repeated(index: LogIndex, Reply)
+        /// Another command has used the sequence.
+        case usedByAnother
         /// The sequence is below the window, so nobody knows whether the command was executed.
         case forgotten
         /// The session doesn't exist or has ended.
@@ -232,7 +235,7 @@ struct SessionTable: Sendable {
         if let command = BriefSessions.Command(tag) { return brief?.fate(of: command) ?? .new }
         guard let index = position(of: tag.session) else { return .expired }
         sessions[index].lastUse = clock
-        return sessions[index].fate(of: tag.sequence)
+        return sessions[index].fate(of: tag.sequence, fingerprint: tag.fingerprint)
     }
 
     /// Records a new command that is about to be executed. Pass the ticket to `finish`.
@@ -245,7 +248,8 @@ struct SessionTable: Sendable {
         guard let offset = position(of: tag.session) else {
             preconditionFailure("records a command of an unknown session")
         }
-        sessions[offset].insert(Record(sequence: tag.sequence, index: index))
+        sessions[offset].insert(
+            Record(sequence: tag.sequence, index: index, fingerprint: tag.fingerprint))
         return Ticket(tag: tag, openedAt: sessions[offset].openedAt)
     }
 
@@ -255,6 +259,14 @@ struct SessionTable: Sendable {
         guard let command = BriefSessions.Command(tag), brief?.append(command, at: index) == true
         else { return nil }
         return Ticket(tag: tag, openedAt: index)
+    }
+
+    /// The table without fingerprints, which a cluster of any format can restore.
+    var withoutFingerprints: SessionTable {
+        var table: SessionTable = self
+        for index in sessions.indices { table.sessions[index].dropFingerprints() }
+        table.brief?.dropFingerprints()
+        return table
     }
 
     struct Ticket: Hashable {
@@ -280,9 +292,10 @@ struct SessionTable: Sendable {
 extension SessionTable.Session {
     typealias Record = SessionTable.Record
 
-    func fate(of sequence: UInt64) -> SessionTable.Fate {
+    func fate(of sequence: UInt64, fingerprint: UInt32) -> SessionTable.Fate {
         let position = lowerBound(sequence)
         if position < records.count, records[position].sequence == sequence {
+            guard !records[position].differs(from: fingerprint) else { return .usedByAnother }
             return .repeated(index: records[position].index, records[position].reply)
         }
         return sequence <= floor ? .forgotten : .new
@@ -328,6 +341,10 @@ extension SessionTable.Session {
             if isRefusal, let reply { records[position].reply = .explained(Array(reply)) }
         }
         if replyBytes - oldestKept > SessionTable.replyLimitBytes { dropReplies() }
+    }
+
+    mutating func dropFingerprints() {
+        for index in records.indices { records[index].fingerprint = 0 }
     }
 
     mutating func dropReplies() {

@@ -23,7 +23,8 @@ extension Engine {
             switch kind {
             case .keyRange: movesClockAhead(proposal, slot)
             case .session: false
-            default: checks.namesTime(.init(rebasing: proposal[kind.proposalHeaderSize...]), slot)
+            default:
+                checks.namesTime(.init(rebasing: proposal[kind.headerSize(of: proposal)...]), slot)
             }
         if isNeeded { groups[slot].advance.wantsNamedTimes = true }
     }

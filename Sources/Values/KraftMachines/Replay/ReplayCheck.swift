@@ -224,7 +224,7 @@ private struct EncodingTraits {
         let sorted: UInt64 = EncodingCounts.sortedElements
         let bytes: [UInt8] = value.storedBytes
         if EncodingCounts.sortedElements &- sorted != survey.unorderedElements - unordered
-            || survey.jsonCount == json && ValueSurvey.hasJSON(bytes)
+            || survey.jsonCount == json && bytes.hasJSON
         {
             hasHashOrder = true
         }

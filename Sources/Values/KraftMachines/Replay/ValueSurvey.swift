@@ -67,20 +67,6 @@ struct ValueSurvey {
     private var seenObjects: Set<ObjectIdentifier> = []  // ordered: looked up only
     private var isOfFoundation: [ObjectIdentifier: Bool] = [:]  // ordered: looked up only
 
-    /// Whether the bytes have a name in quotes before a colon. Numbers hardly ever look like that.
-    static func hasJSON(_ bytes: [UInt8]) -> Bool {
-        let quote = UInt8(ascii: "\"")
-        return bytes.indices.contains { index in
-            guard bytes[index] == UInt8(ascii: "{") else { return false }
-            let rest: ArraySlice<UInt8> = bytes[(index + 1)...].prefix(100).drop {
-                $0 == 0x20 || $0 == 0x0A
-            }
-            let afterName: ArraySlice<UInt8> = rest.dropFirst().drop { $0 != quote && $0 >= 0x20 }
-            return rest.first == quote && afterName.first == quote
-                && afterName.dropFirst().first { $0 != 0x20 } == UInt8(ascii: ":")
-        }
-    }
-
     mutating func add(_ value: Any, record: UInt64 = 0) {
         seenObjects = []
         visit(value, Position(record: record))
@@ -111,7 +97,7 @@ struct ValueSurvey {
     }
 
     private mutating func hash(content: [UInt8]) -> UInt64 {
-        if Self.hasJSON(content) { jsonCount += 1 }
+        if content.hasJSON { jsonCount += 1 }
         return content.withUnsafeBytes { StableHash.xxh3($0, seed: 0) }
     }
 

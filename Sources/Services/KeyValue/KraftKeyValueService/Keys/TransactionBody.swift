@@ -144,6 +144,16 @@ struct TransactionBody {
         return fences
     }
 
+    /// Adds what `transaction` lacks to a tag's fingerprint.
+    private func covered(_ session: SessionTag?) -> SessionTag? {
+        session?.covering { hash in
+            for check in lockChecks { hash.add(number: check.token) }
+            for (_, writes) in foreignWrites {
+                for (_, write) in writes { hash.add(content: Array(write.text.utf8)) }
+            }
+        }
+    }
+
     /// Begins the transaction on the event loop. Returns false if it needs a task instead.
     func start(
         in keyspace: LoopKeyspace, locks: @autoclosure () -> Keyspace<LockTable>?,
@@ -156,7 +166,7 @@ struct TransactionBody {
         }
         guard foreignWrites.isEmpty, !transaction.isEmpty, let locks = locks() else { return false }
         return fences(beside: keyspace, locks)
-            .commit(onLoopAfter: transaction, in: session, timeout: timeout, then: then)
+            .commit(onLoopAfter: transaction, in: covered(session), timeout: timeout, then: then)
     }
 
     func perform(
@@ -177,7 +187,8 @@ struct TransactionBody {
         for (participant, writes) in foreignWrites {
             waits.append(try await participant.add(writes, to: &others, timeout: deadline - .now))
         }
-        let outcome = await others.commit(after: transaction, in: session, timeout: deadline - .now)
+        let outcome = await others.commit(
+            after: transaction, in: covered(session), timeout: deadline - .now)
         if case .committed = outcome { for wait in waits { await wait() } }
         return outcome
     }
