@@ -62,6 +62,10 @@ import Testing
                 }
             }
             await cluster.restartAll()
+            await expectRefusal(.conflict, naming: "has the partition key components(1") {
+                try await cluster.open("t", AsOne.self, opening, on: cluster.nodes)
+            }
+            await cluster.restartAll()
             let back = try await cluster.open("t", Undeclared.self, opening, on: cluster.nodes)
             #expect(try await [back.propose("a/1"), back.read("a/2")] == [4, 2])
         }
@@ -85,7 +89,11 @@ import Testing
                 try await new.transaction([.init("a/1", "a/2"), "b/1"])
             }
             #expect(try await [new.propose("a/1"), new.propose(.init("b/1", "b/2"))] == [2, 2])
-            try await cluster.node(2).cluster.isolate(prefix: "a/", in: "t")
+            if isPlaced {
+                try await cluster.node(2).cluster.isolate(prefix: "a/", in: "t")
+            } else {
+                try await cluster.node(2).cluster.merge("t.1.2", into: "t.1").wait()
+            }
             #expect(try await new.transaction([.init("a/7", "a/1"), "b/1"]) == [2, 3])
             #expect(try await new.read("a/1") == 3)
         }
@@ -98,6 +106,9 @@ import Testing
         try SimulatedCluster.runPlainly(isPlaced: isPlaced) { cluster in
             let keys = (0..<8).map { "k\($0)" }
             try await cluster.open("t", Undeclared.self, .hashes, on: cluster.nodes).visit(keys)
+            await cluster.restartAll()
+            let byKey = try await cluster.open("t", ByKey.self, .hashes, on: cluster.nodes)
+            #expect(await byKey.counts(keys).allSatisfy { $0 == 1 })
             await cluster.restartAll()
             let new = try await cluster.open("t", AsOne.self, .hashes, on: cluster.nodes)
             await expectRefusal(.badRequest, naming: "cluster.merge") {

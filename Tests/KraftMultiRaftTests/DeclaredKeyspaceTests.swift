@@ -11,6 +11,7 @@ private protocol Declaration: Sendable {
 
 private enum Undeclared: Declaration { static let partitionKey = PartitionKey.undeclared }
 private enum ByKey: Declaration { static let partitionKey = PartitionKey.wholeKey }
+private enum AsOne: Declaration { static let partitionKey = PartitionKey.wholeKeyspace }
 private enum ByTenant: Declaration {
     static let partitionKey = PartitionKey.components(1, separator: "/")
 }
@@ -181,6 +182,15 @@ extension SQLiteAnswer<Int>: Count {}
                 _ = try await outside.propose(Visit(key))
                 #expect(outside.owner(of: key) == shop.owner(of: String(key.dropLast(3))))
             }
+            _ = try await kraft.keyspace("one", .hash(groups: 1)) { Visits<AsOne>() }
+            let one = try await client.keyspace("one", of: Visits<Undeclared>.self)
+            await #expect(throws: KraftError.self) {
+                try await one.transaction {
+                    try $0.add(Visit("a", "b"), to: one)
+                    _ = try await $0.read("b", in: one)
+                }
+            }
+            #expect(try await one.transaction([Visit("a", "b")]) == [1])
             await cluster.stop(1)
             try Data().write(to: URL(fileURLWithPath: "\(cluster.folder)/1/keyspaces/shop"))
             kraft = try await cluster.start(1)

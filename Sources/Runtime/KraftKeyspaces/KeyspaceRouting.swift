@@ -21,6 +21,27 @@ public struct KeyspaceRouting: Hashable, Sendable {
         indirect case fingerprinted(Form, part: [UInt8])
     }
 
+    /// A `Form` with one more field, which a client that doesn't know it skips.
+    private struct Told: Codable, BinaryCodable {
+        private enum Field: CodingKey { case isOnePartition }
+
+        let form: Form
+        let isOnePartition: Bool
+
+        init(onePartitionIn form: Form) { (self.form, isOnePartition) = (form, true) }
+
+        init(from decoder: any Decoder) throws {
+            form = try Form(from: decoder)
+            isOnePartition = try decoder.container(keyedBy: Field.self).contains(.isOnePartition)
+        }
+
+        func encode(to encoder: any Encoder) throws {
+            try form.encode(to: encoder)
+            var fields: KeyedEncodingContainer<Field> = encoder.container(keyedBy: Field.self)
+            try fields.encode(isOnePartition, forKey: .isOnePartition)
+        }
+    }
+
     private static let groupLimit: Int = 65_536
     /// Each point is a border that the directory stores, and that groups report.
     private static let pointLimit: Int = 16_384
@@ -124,7 +145,9 @@ public struct KeyspaceRouting: Hashable, Sendable {
         }
         guard partitionKey.isDeclared else { return first }
         if let reason = first.parts.lazy.compactMap({ partitionKey.rejection(to: $0.part) }).first {
-            throw KraftError(.badRequest, reason)
+            throw KraftError(
+                .badRequest,
+                reason + ". A keyspace that exists with this border can declare wholeKeyspace")
         }
         return first
     }
@@ -196,11 +219,14 @@ public struct KeyspaceRouting: Hashable, Sendable {
 
     // MARK: For clients
 
-    /// What a node tells a client about a keyspace that began with this routing and `first`. A client needs
-    /// to know only those partition keys that a keyspace can be created with.
+    /// What a node tells a client about a keyspace that began with this routing and `first`.
     package func encodedForClient(first: Router) -> [UInt8] {
+        if partitionKeyInPlace.isWholeKeyspace {
+            return ByteWriter.bytes(of: Told(onePartitionIn: fullForm(first: first))) ?? []
+        }
         var routing: KeyspaceRouting = self
-        if partitionKeyInPlace.isDeclared, !partitionKeyInPlace.isWholeKeyspace {
+        // The client would hash by it. Only `wholeKey` is declared in place on hashes, and a client needn't know that.
+        if partitionKeyInPlace.isDeclared, first.placement == .key {
             routing.partitionKey = partitionKeyInPlace
         }
         return routing.encoded(first: first)
@@ -208,12 +234,16 @@ public struct KeyspaceRouting: Hashable, Sendable {
 
     /// The bytes of a keyspace that began with this routing and `first`.
     package func encoded(first: Router) -> [UInt8] {
+        ByteWriter.bytes(of: fullForm(first: first)) ?? []
+    }
+
+    private func fullForm(first: Router) -> Form {
         let declared: KeyPart.Placement? =
             partitionKey.isDeclared ? .init(slots: 1, hashing: KeyHashing(partitionKey)) : nil
         guard let placement = declared ?? first.keyFunction?.placement,
             let part = ByteWriter.bytes(of: KeyPart(noneOf: placement))
-        else { return ByteWriter.bytes(of: form) ?? [] }
-        return ByteWriter.bytes(of: Form.fingerprinted(form, part: part)) ?? []
+        else { return form }
+        return .fingerprinted(form, part: part)
     }
 
     /// Reads what a node has told. Nil if a later version has written it.
@@ -222,9 +252,11 @@ public struct KeyspaceRouting: Hashable, Sendable {
     package init?(encoded bytes: [UInt8], of keyspace: String, function: KeyFunction?)
         throws(KraftError)
     {
-        guard let told = ByteReader.value(Form.self, of: bytes, as: .reply) else { return nil }
-        guard case .fingerprinted(let form, let part) = told else {
-            self.init(form: told)
+        guard let told = ByteReader.value(Told.self, of: bytes, as: .reply) else { return nil }
+        let inPlace: PartitionKey = told.isOnePartition ? .wholeKeyspace : .undeclared
+        guard case .fingerprinted(let form, let part) = told.form else {
+            self.init(form: told.form)
+            partitionKeyInPlace = inPlace
             return
         }
         guard let placement = ByteReader.value(KeyPart.self, of: part, as: .reply)?.placement else {
@@ -234,6 +266,6 @@ public struct KeyspaceRouting: Hashable, Sendable {
             throw KeyspaceTable.otherFunction(keyspace, nil)
         }
         self.init(form: form)
-        partitionKey = placement.partitionKey ?? .undeclared
+        (partitionKey, partitionKeyInPlace) = (placement.partitionKey ?? .undeclared, inPlace)
     }
 }

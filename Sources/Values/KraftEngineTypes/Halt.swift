@@ -49,7 +49,7 @@ public struct Halt: Hashable, Sendable, CustomStringConvertible {
                 + "or declare the change as a Migration; or keep this result with "
                 + "acceptReplay or 'kraft-node group accept-replay NAME --index \(index)'"
         case .undecodable where missingPartitionKey != nil:
-            "this node's partition key differs from the one that the keyspace was created with, "
+            "this node's partition key differs from the keyspace's, "
                 + "which is \(missingPartitionKey ?? ""); start a version with that declaration here"
         case .undecodable where lacksKeyFunction:
             "this node's key function differs from the one that the keyspace was created with; "

@@ -64,7 +64,7 @@ public struct PartitionKey: Hashable, Sendable {
 
     /// Whether a keyspace that was created without a declaration can have this one, with its keys where they are.
     package func canBeDeclared(inPlaceOn placement: KeyPart.Placement) -> Bool {
-        isWholeKeyspace || isDeclared && placement == .key
+        isWholeKeyspace || self == .wholeKey || isDeclared && placement == .key
     }
 
     /// Why no keyspace can have this declaration; nil if one can.

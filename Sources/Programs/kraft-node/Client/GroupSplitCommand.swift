@@ -18,7 +18,8 @@ struct GroupSplitCommand: AsyncParsableCommand {
     @Option(help: "The new group's first key; the median if not said.") var at: String?
     @Option(name: .customLong("name"), help: "The new group's name; chosen if not said.")
     var newName: String?
-    @Flag(help: "Split even between keys that one command writes together.") var force: Bool = false
+    @Flag(help: "Split a group with linked keys although the cluster's upgrade isn't done.")
+    var force: Bool = false
     @Flag(
         help: "Return when the new group serves its keys; --timeout is the time that it may take.")
     var wait = false

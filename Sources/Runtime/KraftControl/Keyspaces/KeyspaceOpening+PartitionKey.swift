@@ -58,6 +58,39 @@ extension KeyspaceOpening {
         return facts
     }
 
+    /// Closes the keyspace and throws `conflict` if another partition key was declared in place. Only the groups'
+    /// logs record that, so call this when they are open. A replica whose log shows it only later halts then.
+    func checkDeclarationInPlace(of keyspace: Registration) async throws(KraftError) {
+        guard keyspace.isFirstCall, keyspace.table.isDeclaredInPlace else { return }
+        let declared: PartitionKey = keyspace.table.declaration
+        // A few groups are enough, and a node that starts before the others mustn't wait long for them.
+        _ = await Array(keyspace.heldGroups.prefix(8)).mapAtOnce { group in
+            (try? await kraft.catchUp(with: group, timeout: kraft.extended(.seconds(1)))) != nil
+        }
+        let logged: [PartitionKey]? = await adapter.inspect { engine in
+            keyspace.heldGroups.compactMap { engine.slot(of: $0) }.map {
+                engine.loggedPartitionKey(of: $0)
+            }
+        }
+        guard let other = logged?.first(where: { $0.isDeclared && $0 != declared }) else { return }
+        throw await close(
+            keyspace.table,
+            with: KraftError(
+                .conflict,
+                "the keyspace \(table.name) has the partition key \(other), and this program declares "
+                    + "\(declared). Start the earlier program, or restore a backup into another keyspace: "
+                    + "see docs/guides/choosing-keys.md#declaring-a-partition-key-later"))
+    }
+
+    /// Closes a keyspace whose stored state refuses this program, and returns the error.
+    func close(_ table: KeyspaceTable, with error: KraftError) async -> KraftError {
+        table.close(with: error)
+        kraft.keyspaces.remove(named: table.name)
+        kraft.agent.state.withLock { $0.placed[wanted.name] = nil }
+        await adapter.stopRestoredGroups(of: table)
+        return error
+    }
+
     /// - Parameter keepsRouter: False if a stored router may be that of a deleted keyspace.
     private func storePartitionKey(keepsRouter: Bool) async {
         let stored: KeyspaceDescription? = await kraft.description(of: wanted.name)

@@ -47,6 +47,7 @@ extension KeyspaceOpening {
         assertSafety(of: plan, for: keyspace)
         try await openGroups(of: keyspace, founding: plan.founding)
         if checksLinks { try await checkLinks(of: keyspace) }
+        try await checkDeclarationInPlace(of: keyspace)
         try await learnLocalClaims(of: keyspace)
         for step in plan.followUps { try await execute(step, for: keyspace) }
         // False means that the directory has deleted the keyspace meanwhile.

@@ -71,11 +71,7 @@ extension KeyspaceOpening {
                 + "`static let partitionKey = PartitionKey.wholeKeyspace` to the machine, or a finer partition key, "
                 + "or start the earlier program: see docs/guides/choosing-keys.md#declaring-a-partition-key-later",
             group: group)
-        table.close(with: error)
-        kraft.keyspaces.remove(named: table.name)
-        kraft.agent.state.withLock { $0.placed[wanted.name] = nil }
-        await adapter.stopRestoredGroups(of: table)
-        throw error
+        throw await close(table, with: error)
     }
 
     private func releaseFormat() async {

@@ -90,6 +90,8 @@ final class GroupAlerts: Sendable {
 
     /// Replaces all that another node has sent before.
     func receive(_ alerts: [GroupAlert], from node: NodeID) {
+        // A node of the last release warns with this code, which would count as a fault here.
+        let alerts: [GroupAlert] = alerts.filter { $0.code != "no_partition_key" }
         state.withLock { $0.received[node] = (alerts, Environment.now + GroupAlerts.lifetime) }
     }
 

@@ -14,6 +14,11 @@ extension Engine {
         groups[slot].noteDeclarationInPlace()
     }
 
+    /// The partition key of the entries that the group has applied so far.
+    package func loggedPartitionKey(of slot: GroupSlot) -> PartitionKey {
+        groups[slot].rules.partitionKey
+    }
+
     /// The partition key that the group's keyspace was created with, as far as this node's program tells.
     package func firstPartitionKey(of slot: GroupSlot) -> PartitionKey {
         guard let declared = checks.partitionKey(slot), !declared.isWholeKeyspace,

@@ -59,7 +59,7 @@ package struct KeyScope {
         let remedy: String =
             partitionKey.isWholeKeyspace
             ? "merge its groups into one with cluster.merge"
-            : "join its keys with cluster.isolate(prefix: \(partition), in:)"
+            : "join its keys with cluster.merge, or with cluster.isolate(prefix: \(partition), in:)"
         return "\(call), but several groups own keys of the partition \(partition): \(remedy). "
             + "\(KeyScope.guide)#declaring-a-partition-key-later"
     }
