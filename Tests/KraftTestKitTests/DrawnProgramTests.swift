@@ -39,6 +39,26 @@ import Testing
         }
     }
 
+    @Test(.secondTier)
+    func `the layout doesn't show without a partition key, nor after a declaration in place`() {
+        var counts = Counts()
+        for seed in 1...SearchSize.choose(short: 5, usual: 10, full: 3_000) as ClosedRange<UInt64> {
+            let report = SeedReport.ofPositions(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --positions \(seed)")
+        }
+        for name in ["refusals", "declarations in place", "refusals in divided partitions"] {
+            #expect(counts.all.contains { $0 == name && $1 > 0 }, "\(name)")
+        }
+    }
+
+    @Test(.secondTier) func `a declaration in place loses no write among faults`() {
+        for seed in 1...SearchSize.choose(short: 1, usual: 1, full: 300) as ClosedRange<UInt64> {
+            let report = SeedReport.ofDeclarations(seed: seed)
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --declarations \(seed)")
+        }
+    }
+
     @Test(.secondTier) func `one dictionary explains transactions that use their whole partitions`()
     {
         for seed in 1...SearchSize.choose(short: 2, usual: 2, full: 500) as ClosedRange<UInt64> {

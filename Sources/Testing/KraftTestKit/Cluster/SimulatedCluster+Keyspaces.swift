@@ -33,6 +33,11 @@ public struct SimulatedKeyspace<Machine: KeyedStateMachine>: Sendable {
     /// The keyspace as a client outside the cluster uses it.
     public var onClient: Keyspace<Machine> { typed(cluster.clientKeyspace(name)) }
 
+    /// The same keyspace with the types of another version of its machine.
+    package func ofVersion<Other: KeyedStateMachine>(_: Other.Type) -> SimulatedKeyspace<Other> {
+        SimulatedKeyspace<Other>(name: name, routing: routing, settings: settings, cluster: cluster)
+    }
+
     private func typed(_ keyspace: LoopKeyspace) -> Keyspace<Machine> {
         Keyspace(keyspace.table, keyspace.caller)
     }

@@ -33,9 +33,7 @@ extension SimulatedCluster {
         let next = try KeyspaceDefinition(
             keyspace.name, keyspace.routing, settings: keyspace.settings, make)
         try await deploy([next], deployment, meanwhile: meanwhile)
-        return SimulatedKeyspace(
-            name: keyspace.name, routing: keyspace.routing, settings: keyspace.settings,
-            cluster: self)
+        return keyspace.ofVersion(Next.self)
     }
 
     /// Restarts the nodes with these definitions in place of those that have the same names.

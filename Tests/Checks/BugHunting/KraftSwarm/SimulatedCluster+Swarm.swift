@@ -1,4 +1,5 @@
 import KraftControl
+import KraftDirectory
 import KraftTestKit
 
 extension SimulatedCluster {
@@ -32,6 +33,13 @@ extension SimulatedCluster {
         }
         try await node.cluster.split(group, at: random.pick(keys)).wait(timeout: .seconds(2))
         return "splits"
+    }
+
+    /// Whether the directory's record of a group has all of the group's splits and merges.
+    func hasPresentEpoch(_ group: GroupRecord) -> Bool {
+        nodes.allSatisfy {
+            simulation.status(of: group.name.string, on: $0)?.epoch ?? .first <= group.epoch
+        }
     }
 
     /// The machines of these groups. Nil unless each has a leader, and all its replicas are the same.

@@ -27,6 +27,8 @@ enum SeedKind: String, CaseIterable {
     case backups = "--backups"
     case partitions = "--partitions"
     case layouts = "--layouts"
+    case positions = "--positions"
+    case declarations = "--declarations"
     case closures = "--closures"
     case values = "--values"
     case clusters = "--clusters"
@@ -64,6 +66,8 @@ enum SeedKind: String, CaseIterable {
         case .backups: .ofFootprints(seed: seed, takesBackups: true, log: log)
         case .partitions: .ofPartitions(seed: seed, log: log)
         case .layouts: .ofLayouts(seed: seed, log: log)
+        case .positions: .ofPositions(seed: seed, log: log)
+        case .declarations: .ofDeclarations(seed: seed, log: log)
         case .closures: .ofClosures(seed: seed, log: log)
         case .values: .ofValues(seed: seed, log: log)
         case .clusters: .ofClusters(seed: seed, log: log)

@@ -47,6 +47,11 @@ let usage = """
       kraft-sim --layouts FROM [COUNT]
                                    such programs with one group and with drawn borders, whose
                                    replies and refusals must be equal
+      kraft-sim --positions FROM [COUNT]
+                                   the same for programs without a partition key, most of which
+                                   declare one in place
+      kraft-sim --declarations FROM [COUNT]
+                                   a partition key is rolled out among concurrent calls and faults
       kraft-sim --closures FROM [COUNT]
                                    closures that are wide, or use the time, named locks and jobs
       kraft-sim --steady FROM [COUNT]

@@ -8,12 +8,12 @@ import KraftTestKit
 /// so this checks the rest.
 ///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
-final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unchecked Sendable {
+final class ClosureEpisodes<Machine: ScriptedMachine>: @unchecked Sendable {
     private static var eventLimit: Int { 2 }
 
     private let clients: ClosureClients<Machine>
     private let cluster: SimulatedCluster
-    private var timetable: SimulatedKeyspace<Timetable<Keys>>?
+    private var timetable: SimulatedKeyspace<Timetable>?
     private var queues: SimulatedKeyspace<QueueShard>?
     private var clientLocks: Locks?
     /// How many jobs the queue takes.
@@ -32,7 +32,7 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
         if [.leases, .windows, .timedKeys].contains(where: clients.program.has) {
             timetable = try await cluster.keyspace(
                 "timetable", .range(borders: ["c"]), settings: settings
-            ) { Timetable<Keys>() }
+            ) { Timetable() }
         }
         if clients.program.has(.fences) {
             _ = try await cluster.node(1).locks.holder(of: "any", timeout: .seconds(30))
@@ -63,7 +63,7 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
         let job: String = clients.program.newKey("job")
         let lease: String = job + "/lease"
         let node: NodeID? = clients.drawNode()
-        let leases: Keyspace<Timetable<Keys>> = timetable.on(node)
+        let leases: Keyspace<Timetable> = timetable.on(node)
         let query = TimetableQuery.isLeased(lease, key: clients.random.pick(lease, job, job))
         do {
             _ = try await leases.propose(
@@ -72,7 +72,7 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
         let (results, work) = writeResult("closures under leases", on: node) {
             try await $0.read(query, in: leases) == 1
         }
-        let observer: Keyspace<Timetable<Keys>> = timetable.on(clients.drawNode())
+        let observer: Keyspace<Timetable> = timetable.on(clients.drawNode())
         do {
             while try await observer.read(.isLeased(lease, key: lease), timeout: clients.timeout)
                 == 1
@@ -163,9 +163,9 @@ final class ClosureEpisodes<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unch
         windows.append(prefix)
         _ = await Array(0..<closureCount).mapAtOnce { [self] _ in
             let node: NodeID? = clients.drawNode()
-            let events: Keyspace<Timetable<Keys>> = timetable.on(node)
+            let events: Keyspace<Timetable> = timetable.on(node)
             let usesCommandTime: Bool =
-                !readsTime && clients.program.isDeclared && clients.random.chance(500)
+                !readsTime && clients.random.chance(500)
             let name: String = readsTime ? "timed keys" : "windows"
             guard var time = try? await events.read(.now(key: prefix)) else { return }
             // The replica that has answered may be ahead of those that count the events.

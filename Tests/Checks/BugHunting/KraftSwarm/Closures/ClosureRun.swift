@@ -8,11 +8,11 @@ extension SeedReport {
     package static func ofClosures(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
         func run<Keys: DeclaredKeys>(_: Keys.Type) -> SeedReport {
             guard seed.isMultiple(of: 3) else {
-                return ClosureRun<ScriptedRecords<Keys>, Keys>(seed: seed, log: log) {
+                return ClosureRun<ScriptedRecords<Keys>>(seed: seed, log: log) {
                     ScriptedRecords(deadlinePrefixes: [], clock: $0)
                 }.run()
             }
-            return ClosureRun<SQLiteMachine<ScriptedTables<Keys>>, Keys>(seed: seed, log: log) {
+            return ClosureRun<SQLiteMachine<ScriptedTables<Keys>>>(seed: seed, log: log) {
                 SQLiteMachine(ScriptedTables(clock: $0))
             }.run()
         }
@@ -26,9 +26,9 @@ extension SeedReport {
 /// healthy cluster. In the third, each closure runs alone.
 ///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
-private final class ClosureRun<Machine: ScriptedMachine, Keys: DeclaredKeys>: @unchecked Sendable {
+private final class ClosureRun<Machine: ScriptedMachine>: @unchecked Sendable {
     private typealias Clients = ClosureClients<Machine>
-    private typealias Episodes = ClosureEpisodes<Machine, Keys>
+    private typealias Episodes = ClosureEpisodes<Machine>
 
     private let cluster: SimulatedCluster
     private let clock = ScriptClock()

@@ -1,8 +1,8 @@
 import KraftTestKit
 
 /// Records whose answers depend on the group's time: leases, and events whose keys have their times.
-struct Timetable<Keys: DeclaredKeys>: RecordStateMachine {
-    static var partitionKey: PartitionKey { Keys.partitionKey }
+struct Timetable: RecordStateMachine {
+    static let partitionKey: PartitionKey = ByTenant.partitionKey
 
     var records = Records<UInt64>()
 

@@ -15,11 +15,14 @@ struct DrawnProgram {
         case transactions
     }
 
+    /// When the program declares that each tenant is a partition.
+    enum Declaration { case never, fromStart, inPlace }
+
     let features: [Feature]
     let tenants: [String]
     let keys: [String]
-    /// Whether each tenant is a partition.
-    let isDeclared: Bool
+    private let declaration: Declaration
+    var isDeclared: Bool { declaration != .never }
     /// Follows a tenant in the keys of its deadlines.
     let deadlineInfix: String
     private let delayMilliseconds: [Int]
@@ -34,8 +37,11 @@ struct DrawnProgram {
     ///   them before the keys that they use.
     init(
         seed: UInt64, placement: KeyPart.Placement, allowsDeadlines: Bool, takesBackups: Bool,
-        isDeclared: Bool
+        declaration: Declaration
     ) {
+        let isDeclared: Bool = declaration != .never
+        // A deadline has a key of its own, which must be in its command's partition or at its position.
+        let allowsDeadlines: Bool = allowsDeadlines && (isDeclared || placement != .key)
         deadlineInfix = takesBackups ? "/0/due/" : "/due/"
         delayMilliseconds = takesBackups ? [10, 200, 1_000, 3_000] : [0, 10, 50, 200]
         var random = SeededRandom(seed: seed, stream: 8_701)
@@ -45,7 +51,7 @@ struct DrawnProgram {
         let hasTags: Bool = placement != .key && !placement.isFunction && !isDeclared
         tenants = ["a", "d", "g", "b"].prefix(random.pick(3, 4)).map { hasTags ? "{\($0)}" : $0 }
         keys = tenants.flatMap { DrawnProgram.keys(of: $0, isDeclared: isDeclared) }
-        self.isDeclared = isDeclared
+        self.declaration = declaration
         self.hasTags = hasTags
         self.placement = placement
         self.random = random
@@ -61,38 +67,39 @@ struct DrawnProgram {
 
     /// The keys at which groups may be split.
     var borders: [String] {
-        isDeclared ? tenants.map { $0 + "/" } : has(.partedKeys) ? keys : tenants
+        has(.partedKeys) && declaration != .fromStart
+            ? keys : tenants.map { isDeclared ? $0 + "/" : $0 }
     }
 
     /// Whether all keys of a script are one tenant's.
-    func keepsToTenant(_ script: Script) -> Bool { Set(script.names.map(tenant)).count <= 1 }
+    private func keepsToTenant(_ script: Script) -> Bool {
+        Set(script.names.map(tenant)).count <= 1
+    }
 
     func has(_ feature: Feature) -> Bool { features.contains(feature) }
 
     private func tenant(of key: String) -> String { String(key.prefix { $0 != "/" }) }
 
-    /// The keys that must be in one group for this script.
-    func keys(neededBy script: Script) -> [String] {
-        script.names.flatMap {
-            $0.last == "/" ? [$0, $0 + "1", $0 + "2", $0 + "3", $0 + "~"] : [$0]
-        }
+    /// Whether a call may run this script while the groups have these keys.
+    func allows(_ script: Script, in parts: [KeyPart]) -> Bool {
+        let walks: Bool = script.steps.contains { if case .readRange = $0 { true } else { false } }
+        guard let key = script.key, walks || Set(script.names).count > 1 else { return true }
+        guard keepsToTenant(script) else { return false }
+        guard isDeclared else { return hasTags || placement.isFunction && !walks }
+        return parts.contains { part in keys(near: key).allSatisfy { part.contains($0.keyBytes) } }
     }
 
     mutating func command() -> Script {
         let key: String = ownKey()
         var script: Script = script(on: key, steps: steps(on: key, isWide: true))
-        // SQL refuses a scan in a partition.
-        script.scans = has(.otherReads) && random.chance(30) && !isDeclared
-        // A command's range must be whole only if it lies under the command's key, or has a tag.
-        if has(.otherReads), random.chance(200),
-            isDeclared || placement != .key || key == tenant(of: key)
-        {
+        if has(.otherReads), random.chance(200) {
             script.steps.insert(range(beside: key, mayBeFar: hasTags), at: 0)
         }
         if has(.deadlines), random.chance(400) {
             var later: [Script.Step] = steps(on: other(than: key), isWide: true)
-            // A deadline that uses another partition would never run.
-            later.removeAll { isDeclared && !keepsToTenant(Script(id: 0, key: key, steps: [$0])) }
+            // An expiry that uses another tenant would never run. Only `advance` sees its whole group.
+            let mustKeep: Bool = isDeclared || script.id.isMultiple(of: 2)
+            later.removeAll { mustKeep && !keepsToTenant(Script(id: 0, key: key, steps: [$0])) }
             script.steps.append(
                 .setDeadline(
                     "\(tenant(of: key))\(deadlineInfix)\(script.id)",

@@ -6,33 +6,40 @@ import KraftSQLite
 import KraftTestKit
 
 extension SeedReport {
-    /// Every fourth seed runs its program in SQL.
+    /// Runs a program without a partition key. Every fourth seed runs it in SQL.
     package static func ofFootprints(
         seed: UInt64, takesBackups: Bool = false, log: ((String) -> Void)? = nil
     ) -> SeedReport {
         func run<Function: KeyPositioning & DeclaredKeys>(_: Function.Type) -> SeedReport {
-            FootprintRun(seed: seed, function: Function.keyFunction, log: log) {
-                ScriptedRecords<Function>(deadlinePrefixes: $0, clock: $1)
-            }.run(takesBackups: takesBackups)
+            FootprintRun<ScriptedRecords<Function>>(
+                seed: seed, function: Function.keyFunction, log: log
+            ).run(takesBackups: takesBackups)
         }
         guard seed.isMultiple(of: 4) else {
             return seed.isMultiple(of: 2) ? run(ByHash.self) : run(ByOrder.self)
         }
-        return FootprintRun(seed: seed, function: nil, log: log) {
-            SQLiteMachine(ScriptedTables<Undeclared>(clock: $1))
-        }.run(takesBackups: takesBackups)
+        return FootprintRun<SQLiteMachine<ScriptedTables<Undeclared>>>(seed: seed, log: log)
+            .run(takesBackups: takesBackups)
     }
 
     /// The same for a program with a partition key. Every fifth seed takes backups.
     package static func ofPartitions(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
         guard seed.isMultiple(of: 4) else {
-            return FootprintRun(seed: seed, function: nil, log: log) {
-                ScriptedRecords<ByTenant>(deadlinePrefixes: $0, clock: $1)
-            }.run(takesBackups: seed.isMultiple(of: 5))
+            return FootprintRun<ScriptedRecords<ByTenant>>(seed: seed, log: log)
+                .run(takesBackups: seed.isMultiple(of: 5))
         }
-        return FootprintRun(seed: seed, function: nil, log: log) {
-            SQLiteMachine(ScriptedTables<ByTenant>(clock: $1))
-        }.run(takesBackups: seed.isMultiple(of: 5))
+        return FootprintRun<SQLiteMachine<ScriptedTables<ByTenant>>>(seed: seed, log: log)
+            .run(takesBackups: seed.isMultiple(of: 5))
+    }
+
+    /// The same for a program whose partition key is rolled out among its calls and faults.
+    package static func ofDeclarations(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
+        guard seed.isMultiple(of: 4) else {
+            return FootprintRun<ScriptedRecords<ByTenant>>(seed: seed, log: log)
+                .run(after: ScriptedRecords<Undeclared>.self)
+        }
+        return FootprintRun<SQLiteMachine<ScriptedTables<ByTenant>>>(seed: seed, log: log)
+            .run(after: SQLiteMachine<ScriptedTables<Undeclared>>.self)
     }
 }
 
@@ -43,12 +50,9 @@ extension SeedReport {
 ///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
 private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable {
-    typealias Make = @Sendable (_ deadlinePrefixes: [String], ScriptClock) -> Machine
-
     private let cluster: SimulatedCluster
     private let clock = ScriptClock()
     private let function: KeyFunction?
-    private let make: Make
     private var random: SeededRandom
     private var backups: ScriptBackups<Machine>?
     private var counts = Counts([
@@ -57,7 +61,7 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         "transactions in sessions", "deadlines", "refusals", "splits", "merges",
     ])
 
-    init(seed: UInt64, function: KeyFunction?, log: ((String) -> Void)?, make: @escaping Make) {
+    init(seed: UInt64, function: KeyFunction? = nil, log: ((String) -> Void)?) {
         random = SeededRandom(seed: seed, stream: 8_700)
         var plan = KraftTestKit.Plan.drawn(from: seed)
         plan.nodes = random.pick(3, 3, 4)
@@ -66,41 +70,76 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         if Machine.isOnDisk { plan.options.machines.place = .onDisk }
         cluster = SimulatedCluster(plan, log: log)
         self.function = function
-        self.make = make
     }
 
     func run(takesBackups: Bool) -> SeedReport {
         cluster.run(counting: counts) { [self] in
+            cluster.withEachProcess { $0.migrator.knownStepLimit = 0 }
             let routing: KeyspaceRouting = drawRouting()
             let router: Router = try KeyspaceTable("drawn", routing: routing, function: function)
                 .first
+            let placement: KeyPart.Placement = router.placement ?? .key
             let program = DrawnProgram(
-                seed: cluster.seed, placement: router.placement ?? .key,
+                seed: cluster.seed, placement: placement,
                 allowsDeadlines: !Machine.isOnDisk, takesBackups: takesBackups,
-                isDeclared: Machine.partitionKey.isDeclared)
-            let prefixes: [String] = random.pick(
-                [""], program.tenants.map { $0 + program.deadlineInfix })
-            cluster.withEachProcess { $0.migrator.knownStepLimit = 0 }
-            let keyspace: SimulatedKeyspace<Machine> = try await cluster.keyspace(
-                "drawn", routing, settings: KeyspaceSettings(isDividing: false)
-            ) { [clock, make] in make(prefixes, clock) }
+                declaration: Machine.partitionKey.isDeclared ? .fromStart : .never)
+            let prefixes: [String] = deadlinePrefixes(of: program)
+            let keyspace: SimulatedKeyspace<Machine> = try await open("drawn", routing, prefixes)
             let clients = ScriptClients(program, keyspace, cluster, clock)
             defer { counts += clients.counts }
             guard takesBackups else { return try await run(program, clients, on: keyspace) }
-            clients.side = try await cluster.keyspace(
-                "side", .hash(groups: 2), settings: KeyspaceSettings(isDividing: false)
-            ) { [clock, make] in make(prefixes, clock) }
+            clients.side = try await open("side", .hash(groups: 2), prefixes)
             // The deadlines of a restored keyspace are no part of the program's history.
-            let backups = ScriptBackups(of: "drawn", clients, cluster, clock) { [make] in
-                make(prefixes, ScriptClock())
+            let backups = ScriptBackups(of: "drawn", clients, cluster, clock) {
+                Machine.make(deadlinePrefixes: prefixes, clock: ScriptClock())
             }
             self.backups = backups
             defer { counts += backups.counts }
             try await run(program, clients, on: keyspace)
-            // A deadline whose keys are parted would never run.
-            let single: KeyspaceRouting = .range(borders: [])
+            // A deadline would never run if its keys were parted, or lost their common position.
+            let single: KeyspaceRouting =
+                placement.isFunction
+                ? (placement.isOrderedFunction ? .custom(borders: []) : .custom(groups: 1))
+                : placement == .key || program.isDeclared ? .range(borders: []) : .hash(groups: 1)
             try await backups.restoreAll(
                 into: program.has(.partedKeys) ? [single] : [single, routing])
+        }
+    }
+
+    /// Creates the keyspace with a version that declares no partition key, and replaces it in the first part.
+    func run<Earlier: ScriptedMachine>(after _: Earlier.Type) -> SeedReport {
+        cluster.run(counting: counts) { [self] in
+            cluster.withEachProcess { $0.migrator.knownStepLimit = 0 }
+            let routing: KeyspaceRouting = random.pick(
+                .range(borders: []), .range(borders: ["c"]), .prefix(["b", "d"]))
+            let program = DrawnProgram(
+                seed: cluster.seed, placement: .key, allowsDeadlines: !Machine.isOnDisk,
+                takesBackups: false, declaration: .inPlace)
+            let prefixes: [String] = deadlinePrefixes(of: program)
+            let earlier: SimulatedKeyspace<Earlier> = try await open("drawn", routing, prefixes)
+            let keyspace: SimulatedKeyspace<Machine> = earlier.ofVersion(Machine.self)
+            let clients = ScriptClients(program, keyspace, cluster, clock)
+            defer { counts += clients.counts }
+            try await run(program, clients, on: keyspace) { [self] in
+                await cluster.sleep(for: .milliseconds(random.number(in: 0...500)))
+                _ = try await cluster.rollOut(
+                    earlier, random.pick(.oneByOne, .oneByOne, .afterCrash),
+                    to: { [clock] in Machine.make(deadlinePrefixes: prefixes, clock: clock) },
+                    meanwhile: { await workAndOperate(program, clients, calls: 3, rounds: 1) })
+                counts.count("declarations in place")
+            }
+        }
+    }
+
+    private func deadlinePrefixes(of program: DrawnProgram) -> [String] {
+        random.pick([""], program.tenants.map { $0 + program.deadlineInfix })
+    }
+
+    private func open<Version: ScriptedMachine>(
+        _ name: String, _ routing: KeyspaceRouting, _ deadlinePrefixes: [String]
+    ) async throws -> SimulatedKeyspace<Version> {
+        try await cluster.keyspace(name, routing, settings: KeyspaceSettings(isDividing: false)) {
+            [clock] in Version.make(deadlinePrefixes: deadlinePrefixes, clock: clock)
         }
     }
 
@@ -113,9 +152,11 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
             .consistentHash(weights: [1, 2], virtualNodes: 8), custom ?? .range(borders: []))
     }
 
+    /// - Parameter change: Runs beside the calls of the first part.
     private func run(
         _ program: DrawnProgram, _ clients: ScriptClients<Machine>,
-        on keyspace: SimulatedKeyspace<Machine>
+        on keyspace: SimulatedKeyspace<Machine>,
+        change: @escaping @Sendable () async throws -> Void = {}
     ) async throws {
         let mirror: ChangeMirror<ScriptedValue>? =
             Machine.isOnDisk ? nil : ChangeMirror(keyspace.onClient.changes(of: ScriptedValue.self))
@@ -123,9 +164,11 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         defer { following.cancel() }
         prolongLocks()
         await cluster.withFaults {
-            _ = await [true, false].mapAtOnce { [self] isOperator in
-                await isOperator ? operate(program) : work(clients, calls: 12, pause: 60)
+            let changing = Environment.spawn {
+                do { try await change() } catch { clients.report("the roll-out fails: \(error)") }
             }
+            await workAndOperate(program, clients, calls: 12, rounds: 4)
+            await changing.value
         }
         clients.steadyParts = await settledGroups().compactMap { $0.part?.with(function) }
         await work(clients, calls: 8, pause: 0)
@@ -151,6 +194,15 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         }
     }
 
+    private func workAndOperate(
+        _ program: DrawnProgram, _ clients: ScriptClients<Machine>, calls: Int, rounds: Int
+    ) async {
+        _ = await [true, false].mapAtOnce { [self] isOperator in
+            await isOperator
+                ? operate(program, rounds: rounds) : work(clients, calls: calls, pause: 60)
+        }
+    }
+
     /// - Parameter pause: The longest pause between two calls, in milliseconds.
     private func work(_ clients: ScriptClients<Machine>, calls: Int, pause: Int) async {
         let backingUp = backups.map { backups in
@@ -173,9 +225,9 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
         } ?? []
     }
 
-    private func operate(_ program: DrawnProgram) async {
+    private func operate(_ program: DrawnProgram, rounds: Int) async {
         let migrationRound: Int = random.below(4)
-        for round in 0..<4 {
+        for round in 0..<rounds {
             await cluster.sleep(for: .milliseconds(random.number(in: 0...200)))
             if round == migrationRound {
                 cluster.withEachProcess { $0.migrator.knownStepLimit = 1 }
@@ -206,13 +258,7 @@ private final class FootprintRun<Machine: ScriptedMachine>: @unchecked Sendable 
     private func settledGroups() async -> [GroupRecord] {
         await cluster.waitForSweepers {
             guard cluster.directory?.plans.contains(where: \.isRunning) == false else { return nil }
-            let isCurrent: Bool = groups.allSatisfy { group in
-                cluster.nodes.allSatisfy {
-                    cluster.simulation.status(of: group.name.string, on: $0)?.epoch ?? .first
-                        <= group.epoch
-                }
-            }
-            guard isCurrent else { return nil }
+            guard groups.allSatisfy(cluster.hasPresentEpoch) else { return nil }
             return cluster.machines(of: groups.map(\.name))
         }
         return groups

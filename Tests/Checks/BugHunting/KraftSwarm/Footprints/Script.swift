@@ -65,7 +65,7 @@ struct Script: Codable, BinaryCodable, Hashable {
             case .write(let key, let value): try store.set(key, to: value)
             case .writeSum(let key): try store.set(key, to: sum)
             case .setDeadline(let key, let milliseconds, let steps):
-                store.schedule(Script(id: id, key: key, steps: steps), after: milliseconds)
+                try store.schedule(Script(id: id, key: key, steps: steps), after: milliseconds)
             case .fail: throw Failure(sum: sum)
             }
         }
@@ -91,5 +91,5 @@ protocol ScriptStore {
     func values(from start: String, before end: String?) throws -> [String: Int]
     func count() throws -> Int
     mutating func set(_ key: String, to value: Int?) throws
-    mutating func schedule(_ script: Script, after milliseconds: Int)
+    mutating func schedule(_ script: Script, after milliseconds: Int) throws
 }

@@ -13,7 +13,7 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
     private var random: SeededRandom
     private(set) var counts = Counts()
     /// The keys of each group, while they don't change and nothing fails. Then a call must succeed if
-    /// its keys share a group, and must be refused otherwise.
+    /// it keeps to its partition or position, and must be refused otherwise.
     var steadyParts: [KeyPart]?
     /// A second keyspace, for closures over both.
     var side: SimulatedKeyspace<Machine>?
@@ -219,13 +219,9 @@ final class ScriptClients<Machine: ScriptedMachine>: @unchecked Sendable {
 
     private func checkInSteadyGroups(_ scripts: [Script], _ failure: KraftError?) {
         guard let steadyParts else { return }
-        let isTogether: Bool = scripts.allSatisfy { script in
-            if program.isDeclared { return script.key == nil || program.keepsToTenant(script) }
-            let keys: [String] = program.keys(neededBy: script)
-            return steadyParts.contains { part in keys.allSatisfy { part.contains($0.keyBytes) } }
-        }
+        let isTogether: Bool = scripts.allSatisfy { program.allows($0, in: steadyParts) }
         guard let failure else {
-            if !isTogether { report("\(scripts) is served, although its keys are parted") }
+            if !isTogether { report("\(scripts) is served, although it leaves its keys") }
             return
         }
         let isTransaction: Bool = scripts.count > 1

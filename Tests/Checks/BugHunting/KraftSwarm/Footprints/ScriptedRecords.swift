@@ -24,6 +24,8 @@ final class ScriptClock: @unchecked Sendable {
 /// A state machine that runs `Script`s.
 protocol ScriptedMachine: KeyedStateMachine, Sendable
 where Answer: BinaryCodable, Command == Script, Reply == Observations, Query == Script {
+    /// - Parameter deadlinePrefixes: Where `advance` looks for deadlines.
+    static func make(deadlinePrefixes: [String], clock: ScriptClock) -> Self
     static func observations(in answer: Answer) throws(KraftError) -> Observations
     /// The ids of the deadlines that are set and haven't run.
     var pendingDeadlines: [Int] { get }
@@ -47,14 +49,18 @@ struct ScriptedRecords<Keys: DeclaredKeys>: ExpiringStateMachine, ScriptedMachin
     PostponableStateMachine
 {
     static var partitionKey: PartitionKey { Keys.partitionKey }
+    static var typeName: String { "ScriptedRecords" }
     static var migrations: [Migration] {
         [Migration("converted", convert: { (value: ScriptedValue) in value }, revert: { $0 })]
     }
 
     var records = Records<ScriptedValue>()
-    /// Where `advance` looks for deadlines.
     let deadlinePrefixes: [String]
     let clock: ScriptClock
+
+    static func make(deadlinePrefixes: [String], clock: ScriptClock) -> Self {
+        ScriptedRecords(deadlinePrefixes: deadlinePrefixes, clock: clock)
+    }
 
     static func key(of script: Script) -> String { script.key ?? "" }
     static func key(of script: Script) -> String? { script.key }

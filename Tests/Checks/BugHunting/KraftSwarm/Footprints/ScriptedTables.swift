@@ -28,7 +28,9 @@ private enum Tables {
 
 /// A model that runs `Script`s.
 protocol ScriptedModel: SQLiteModel
-where Command == Script, Reply == Observations, Query == Script, Answer == Observations {}
+where Command == Script, Reply == Observations, Query == Script, Answer == Observations {
+    init(clock: ScriptClock)
+}
 
 /// Runs `Script`s in SQL.
 struct ScriptedTables<Keys: DeclaredKeys>: ScriptedModel {
@@ -56,6 +58,10 @@ struct ScriptedTables<Keys: DeclaredKeys>: ScriptedModel {
 
 extension SQLiteMachine: ScriptedMachine where Model: ScriptedModel {
     var pendingDeadlines: [Int] { [] }
+
+    static func make(deadlinePrefixes _: [String], clock: ScriptClock) -> SQLiteMachine {
+        SQLiteMachine(Model(clock: clock))
+    }
 
     static func observations(in answer: Answer) throws(KraftError) -> Observations {
         try answer.get()

@@ -23,3 +23,13 @@ package enum ByTenant: DeclaredKeys {
 enum ByFolder: DeclaredKeys {
     static let partitionKey: PartitionKey = .components(2, separator: "/")
 }
+
+enum ByKeyspace: DeclaredKeys {
+    static let partitionKey: PartitionKey = .wholeKeyspace
+}
+
+/// The same for a machine with a key function.
+enum AsOnePartition<Function: KeyPositioning>: KeyPositioning, DeclaredKeys {
+    static var keyFunction: KeyFunction { Function.keyFunction }
+    static var partitionKey: PartitionKey { .wholeKeyspace }
+}

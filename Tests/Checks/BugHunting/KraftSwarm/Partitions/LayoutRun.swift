@@ -1,226 +1,365 @@
+import KraftCalls
 import KraftControl
 import KraftDirectory
-import KraftSQLite
 import KraftTestKit
 
 extension SeedReport {
-    /// Every fourth seed runs its program in SQL.
+    /// Runs a program that has a partition key from the start.
     package static func ofLayouts(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
-        func run<Keys: DeclaredKeys>(_: Keys.Type, componentCount: Int?) -> SeedReport {
-            guard seed.isMultiple(of: 4) else {
-                return LayoutRun(seed: seed, componentCount: componentCount, log: log) {
-                    ScriptedRecords<Keys>(deadlinePrefixes: [""], clock: $0)
-                }.run()
-            }
-            return LayoutRun(seed: seed, componentCount: componentCount, log: log) {
-                SQLiteMachine(ScriptedTables<Keys>(clock: $0))
-            }.run()
-        }
-        return switch seed % 5 {
-        case 0: run(ByWholeKey.self, componentCount: nil)
-        case 1: run(ByFolder.self, componentCount: 2)
-        default: run(ByTenant.self, componentCount: 1)
-        }
+        LayoutRun(LayoutProgram(declaringIn: seed), seed: seed, log: log).run()
+    }
+
+    /// Runs a program without a partition key, which mostly declares one in the middle of the run.
+    package static func ofPositions(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
+        LayoutRun(LayoutProgram(keepingToPositionsIn: seed), seed: seed, log: log).run()
     }
 }
 
-/// Checks that the layout doesn't show. It makes each call of a program with a partition key in two
-/// keyspaces. One has a single group. The other has a drawn router, and is split and merged meanwhile.
+/// Checks that the layout doesn't show. It makes each call of a `LayoutProgram` in two keyspaces. One has a
+/// single group. The other has a drawn router, and is split and merged meanwhile, and nodes crash between calls.
 /// Both must give the same reply, or the same refusal word for word, and a `PartitionedDictionary` must agree.
 ///
+/// They may differ only while a declaration is rolled out, and in a partition that was divided before it.
+///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
-private final class LayoutRun<Machine: ScriptedMachine>: @unchecked Sendable {
+private final class LayoutRun: @unchecked Sendable {
     private enum Outcome: Equatable {
         case replies([Observations])
         case failure(Script.Failure)
         case refusal(String)
     }
 
-    private static var callCount: Int { 40 }
-    private static var timeout: Duration { .seconds(60) }
+    private enum Phase {
+        case steady
+        /// Nodes may follow different rules. Only calls that the strictest rule allows are made.
+        case mixed
+        /// The drawn keyspace has borders inside these partitions.
+        case divided(Set<String>)
+    }
 
     private let cluster: SimulatedCluster
-    private let make: @Sendable (ScriptClock) -> Machine
-    private var reference: PartitionedDictionary
+    private let program: LayoutProgram
     private var scripts: PartitionScripts
     private var random: SeededRandom
-    private var keyspaces: [SimulatedKeyspace<Machine>] = []
-    private var isCalling: Bool = true
+    private var phase: Phase = .steady
+    private var isCalling: Bool = false
     /// A command that is under way while its group is merged away may or may not take effect. The run ends there.
     private var isInDoubt: Bool = false
     private var counts = Counts([
         "commands", "queries", "transactions", "closures", "deadlines", "refusals", "splits",
-        "refused splits", "merges", "unknown outcomes",
+        "refused splits", "merges", "crashes", "unknown outcomes",
     ])
 
-    init(
-        seed: UInt64, componentCount: Int?, log: ((String) -> Void)?,
-        make: @escaping @Sendable (ScriptClock) -> Machine
-    ) {
+    private var reference: PartitionedDictionary {
+        get { scripts.reference }
+        set { scripts.reference = newValue }
+    }
+    private var goesOn: Bool { cluster.simulation.violations.isEmpty && !isInDoubt }
+
+    init(_ program: LayoutProgram, seed: UInt64, log: ((String) -> Void)?) {
         random = SeededRandom(seed: seed, stream: 10_900)
         var plan = KraftTestKit.Plan.drawn(from: seed)
-        plan.nodes = random.pick(1, 1, 3)
+        plan.nodes = program.next == nil ? random.pick(1, 1, 3) : random.pick(1, 3, 3)
         plan.options.beginsWithOldestFormat = false
-        if Machine.isOnDisk { plan.options.machines.place = .onDisk }
+        if program.beginsWithLinks { plan.options.newestFormat = .oldest }
+        if program.isSQL { plan.options.machines.place = .onDisk }
         cluster = SimulatedCluster(plan, log: log)
-        reference = PartitionedDictionary(componentCount: componentCount, isSQL: Machine.isOnDisk)
-        scripts = PartitionScripts(seed: seed, for: reference)
-        self.make = make
+        self.program = program
+        scripts = PartitionScripts(
+            seed: seed,
+            for: PartitionedDictionary(
+                program.first.declaration, position: program.position, isSQL: program.isSQL))
     }
 
     func run() -> SeedReport {
         cluster.run(counting: counts) { [self] in
-            let drawn: KeyspaceRouting = random.pick(
-                .range(borders: []), .range(borders: ["a/", "a2/", "d0"]), .hash(groups: 3),
-                .prefix(["a/", "d"]), .consistentHash(weights: [1, 2], virtualNodes: 8))
-            for (name, routing) in [("whole", .range(borders: [])), ("drawn", drawn)] {
-                let settings = KeyspaceSettings(isDividing: false)
-                keyspaces.append(
-                    try await cluster.keyspace(name, routing, settings: settings) { [make] in
-                        make(ScriptClock())
-                    })
+            cluster.simulation.note("\(program)")
+            for definition in try definitions(of: program.first) {
+                try await cluster.open(definition)
             }
-            _ = await [true, false].mapAtOnce { [self] isOperator in
-                await isOperator ? operate() : makeCalls()
+            await settle()
+            if let next = program.next {
+                scripts.deadlinesMayStray = false
+                if program.beginsWithLinks { await linkKeys() }
+                await whileOperating { await makeCalls(15) }
+                if goesOn { try await rollOut(next) }
             }
-            if !isInDoubt { try await compareRecords() }
+            if goesOn { try await joinPartitions() }
+            scripts.deadlinesMayStray = true
+            await whileOperating { await makeCalls(program.next == nil ? 40 : 20) }
+            await compareRecords()
         }
+    }
+
+    private func definitions(of version: LayoutProgram.Version) throws -> [KeyspaceDefinition] {
+        [
+            try version.machine.definition("whole", program.wholeRouting),
+            try version.machine.definition("drawn", program.drawnRouting),
+        ]
     }
 
     private func report(_ fault: String) {
         cluster.simulation.report((.linearizability, Violation.layout + fault))
     }
 
+    // MARK: A declaration in place
+
+    /// In format 8, a command may use any keys of its group. No first border parts the keys of a tenant.
+    private func linkKeys() async {
+        reference.declaration = .components(1)
+        for _ in 0..<6 where goesOn {
+            await compare("commands with links", .command(scripts.linkingCommand()))
+        }
+        (reference.declaration, phase) = (program.first.declaration, .mixed)
+    }
+
+    private func rollOut(_ next: LayoutProgram.Version) async throws {
+        await cluster.takeSnapshots(on: cluster.nodes.filter { _ in random.chance(400) })
+        let definitions: [KeyspaceDefinition] = try definitions(of: next)
+        cluster.simulation.options.newestFormat = .newest
+        phase = .mixed
+        try await whileOperating(pauseMilliseconds: 1_500) {
+            try await cluster.deploy(
+                definitions, random.pick(.oneByOne, .oneByOne, .allAtOnce, .afterCrash)
+            ) { await makeCalls(8) }
+        }
+        await cluster.wait(atMost: .seconds(60)) {
+            cluster.nodes.allSatisfy { cluster.simulation.format(on: $0) == .newest }
+                ? nil : "the format doesn't rise"
+        }
+        (reference.declaration, phase) = (next.declaration, .steady)
+        counts.count("declarations in place")
+    }
+
+    /// Makes calls while borders divide partitions, and then does what their refusals say.
+    private func joinPartitions() async throws {
+        await settle()
+        let divided: Set<String> = dividedPartitions
+        guard !divided.isEmpty else { return }
+        phase = .divided(divided)
+        await makeCalls(15)
+        phase = .steady
+        for prefix in divided.sorted() where goesOn {
+            guard !prefix.isEmpty else {
+                let names: [String] = groups.map(\.name.string)
+                for name in names.dropFirst() { try await cluster.merge(name, into: names[0]) }
+                continue
+            }
+            try await isolate(prefix)
+        }
+        await settle()
+        if goesOn, !dividedPartitions.isEmpty { report("\(dividedPartitions) stay divided") }
+        counts.count("joined partitions", divided.count)
+    }
+
+    /// A group that has only keys of the partition must be merged away first, and the error names it.
+    private func isolate(_ prefix: String) async throws {
+        do throws(KraftError) {
+            try await cluster.node(cluster.anyNode).cluster.isolate(prefix: prefix, in: "drawn")
+        } catch {
+            let names: [String] = groups.map(\.name.string)
+            guard let inner = names.first(where: { error.message.contains("covers \($0),") }),
+                let other = random.element(names.filter { $0 != inner })
+            else { throw error }
+            try await cluster.merge(inner, into: other)
+            try await isolate(prefix)
+        }
+    }
+
+    private var dividedPartitions: Set<String> {
+        guard reference.declaration != .wholeKeyspace else { return groups.count > 1 ? [""] : [] }
+        let borders: [[UInt8]] = groups.compactMap(\.part).flatMap {
+            $0.placement == .key ? $0.borders : []
+        }
+        return Set(
+            borders.map { String(decoding: $0, as: UTF8.self) }.compactMap { border in
+                reference.partition(of: border).flatMap { $0 == border ? nil : $0 }
+            })
+    }
+
     // MARK: Calls
 
-    private func makeCalls() async {
-        defer { isCalling = false }
-        for _ in 0..<Self.callCount where cluster.simulation.violations.isEmpty && !isInDoubt {
+    private func makeCalls(_ count: Int) async {
+        for _ in 0..<count where goesOn {
             switch random.below(10) {
             case 0..<4: await propose(scripts.command())
             case 4..<7:
-                let query: Script = scripts.query()
-                let mode: ReadConsistency = random.pick(.linearizable, .lease)
-                await compare("queries", [query]) {
-                    [
-                        try Machine.observations(
-                            in: await $0.read(query, mode, timeout: Self.timeout))
-                    ]
-                }
-            case 7, 8:
-                let commands: [Script] = scripts.transaction()
-                await compare("transactions", commands) {
-                    try await $0.transaction(commands, timeout: Self.timeout)
-                }
-            default: await runClosure(scripts.query(), scripts.transaction())
+                await compare(
+                    "queries", .query(scripts.query(), random.pick(.linearizable, .lease)))
+            case 7, 8: await compare("transactions", .transaction(scripts.transaction()))
+            default: await compare("closures", .closure(scripts.query(), scripts.transaction()))
             }
+            if random.chance(20) { await crash() }
         }
     }
 
     private func propose(_ command: Script) async {
-        await compare("commands", [command]) {
-            [try await $0.propose(command, timeout: Self.timeout)]
-        }
-        guard case .setDeadline = command.steps.first, !isInDoubt else { return }
+        await compare("commands", .command(command))
+        guard case .setDeadline = command.steps.first, goesOn else { return }
         // A command comes after the deadlines that are due.
         await cluster.sleep(for: .milliseconds(100))
-        let empty = Script(id: 0, key: command.key)
-        await compare("deadlines", [empty]) { [try await $0.propose(empty, timeout: Self.timeout)] }
+        await compare("deadlines", .command(Script(id: 0, key: command.key)))
     }
 
-    private func runClosure(_ query: Script, _ commands: [Script]) async {
-        await compare("closures", [query] + commands) { keyspace in
-            let (seen, pending) = try await keyspace.transaction(timeout: Self.timeout) {
-                transaction in
-                let answer = try await transaction.read(query, in: keyspace)
-                return (
-                    try Machine.observations(in: answer),
-                    try commands.map { try transaction.add($0, to: keyspace) }
-                )
-            }
-            return try [seen] + pending.map { try $0.get() }
-        }
+    /// A node whose first version has linked keys would refuse that version at a restart.
+    private func crash() async {
+        if case .mixed = phase { return }
+        let node: NodeID = cluster.anyNode
+        cluster.crash(node)
+        cluster.restart(node)
+        do { try await cluster.waitUntilServing(cluster.nodes) } catch { report(error.reason) }
+        counts.count("crashes")
     }
 
-    private func compare(
-        _ kind: String, _ scripts: [Script],
-        _ call: (Keyspace<Machine>) async throws -> [Observations]
-    ) async {
-        var outcomes: [Outcome] = []
-        for keyspace in keyspaces {
-            do {
-                outcomes.append(
-                    .replies(
-                        try await call(random.chance(400) ? keyspace.onClient : keyspace.onAnyNode))
-                )
-            } catch let error as KraftError where [.badRequest, .conflict].contains(error.code) {
-                outcomes.append(
-                    error.refusal(as: Script.Failure.self).map(Outcome.failure)
-                        ?? .refusal(error.message))
-            } catch let error as KraftError
-                where error.code == .outcomeUnknown && isMerged(error.group)
-            {
-                isInDoubt = true
-                return counts.count("unknown outcomes")
-            } catch { return report("\(scripts) fails in \(keyspace.onClient.name): \(error)") }
+    private func compare(_ kind: String, _ call: ScriptCall) async {
+        var (whole, strictest): (PartitionedDictionary, PartitionedDictionary) = (
+            reference, reference
+        )
+        let expected: Outcome? = Self.outcome(of: call, in: &whole)
+        switch phase {
+        case .steady: break
+        case .mixed: guard expected != nil else { return }
+        case .divided(let partitions):
+            // A deadline may use more keys than the command that sets it.
+            if case .setDeadline = call.plainScript?.steps.first { return }
+            strictest.dividedPartitions = partitions
+            guard Self.outcome(of: call, in: &strictest) == nil else { break }
+            if case .replies = expected { await expectRemedy(for: call) }
+            return
         }
-        cluster.simulation.note("\(kind): \(scripts): \(outcomes)")
-        guard outcomes[0] == outcomes[1] else { return report("\(scripts) gives \(outcomes)") }
-        let expected: Outcome?
-        do { expected = .replies(try reference.run(scripts)) } catch {
-            expected = (error as? Script.Failure).map(Outcome.failure)
-        }
-        if expected == nil, case .refusal = outcomes[0] { return counts.count("refusals") }
-        guard expected == outcomes[0] else {
-            return report(
-                "\(scripts) gives \(outcomes[0]), not \(expected.map { "\($0)" } ?? "a refusal")")
+        guard let first = await outcome(of: call, in: "whole"),
+            let second = await outcome(of: call, in: "drawn")
+        else { return }
+        reference = whole
+        cluster.simulation.note("\(call): \(first)")
+        guard first == second else { return report("\(call) gives \(first), and \(second)") }
+        if expected == nil, case .refusal = first { return counts.count("refusals") }
+        guard expected == first else {
+            return report("\(call) gives \(first), not \(expected.map { "\($0)" } ?? "a refusal")")
         }
         counts.count(kind)
+    }
+
+    /// For a call that would be served if no border divided its partition.
+    private func expectRemedy(for call: ScriptCall) async {
+        let remedy: String =
+            reference.declaration == .wholeKeyspace ? "cluster.merge" : "cluster.isolate"
+        guard let found = await outcome(of: call, in: "drawn") else { return }
+        guard case .refusal(let message) = found, message.contains(remedy) else {
+            return report("\(call) gives \(found), although a border divides its partition")
+        }
+        counts.count("refusals in divided partitions")
+    }
+
+    /// Nil stands for a refusal in any words.
+    private static func outcome(of call: ScriptCall, in dictionary: inout PartitionedDictionary)
+        -> Outcome?
+    {
+        do { return .replies(try dictionary.run(call)) } catch {
+            return (error as? Script.Failure).map(Outcome.failure)
+        }
+    }
+
+    /// Calls from the client, which keeps the first version, or from a node. Returns nil if the run ends.
+    private func outcome(of call: ScriptCall, in name: String) async -> Outcome? {
+        let process: SimulatedProcess = cluster.process(of: cluster.anyNode)
+        do {
+            guard random.chance(600),
+                let machine = process.definition(of: name)?.machine as? any ScriptedMachine.Type
+            else {
+                return .replies(
+                    try await program.first.machine.replies(
+                        to: call, in: cluster.clientKeyspace(name)))
+            }
+            return .replies(try await machine.replies(to: call, in: process.keyspace(name)))
+        } catch let error as KraftError where [.badRequest, .conflict].contains(error.code) {
+            return error.refusal(as: Script.Failure.self).map(Outcome.failure)
+                ?? .refusal(error.message)
+        } catch let error as KraftError where error.code == .outcomeUnknown && isMerged(error.group)
+        {
+            isInDoubt = true
+            counts.count("unknown outcomes")
+        } catch { report("\(call) fails in \(name): \(error)") }
+        return nil
     }
 
     private func isMerged(_ group: GroupName?) -> Bool {
         group.map { cluster.directory?.table.group($0) == nil } ?? false
     }
 
-    private func compareRecords() async throws {
-        for keyspace in keyspaces where cluster.simulation.violations.isEmpty {
-            let answers = try await keyspace.onClient.readAll(
-                Script(id: 0, key: nil, scans: true), timeout: Self.timeout)
-            let all: [String: Int] = try answers.reduce(into: [:]) {
-                $0.merge(try Machine.observations(in: $1).scanned) { _, _ in -1 }
+    private func compareRecords() async {
+        for name in ["whole", "drawn"] where goesOn {
+            guard let found = await outcome(of: .readAll, in: name) else { return }
+            guard case .replies(let answers) = found else {
+                return report("readAll gives \(found)")
+            }
+            let all: [String: Int] = answers.reduce(into: [:]) {
+                $0.merge($1.scanned) { _, _ in -1 }
             }
             if all != reference.records.compactMapValues({ $0 }) {
-                report("\(keyspace.onClient.name) ends with other records than the dictionary")
+                report("\(name) ends with other records than the dictionary")
             }
         }
     }
 
     // MARK: The operator
 
-    private func operate() async {
-        for _ in 0..<12 where isCalling {
-            await cluster.sleep(for: .milliseconds(random.number(in: 0...40)))
-            let groups: [GroupRecord] =
-                cluster.directory?.table.groups.filter {
-                    $0.keyspace?.string == "drawn" && $0.part?.isEmpty == false
-                } ?? []
-            let key: String = random.pick(PartitionScripts.keys)
-            guard let owner = groups.first(where: { $0.part?.contains(key.keyBytes) == true })
-            else { continue }
-            let other: GroupRecord? = random.element(groups.filter { $0.name != owner.name })
-            if let other, random.chance(300) {
-                let merged: Void? = try? await cluster.merge(
-                    owner.name.string, into: other.name.string)
-                if merged != nil { counts.count("merges") }
-            } else {
-                await split(owner, at: random.chance(700) ? key : nil)
+    private var groups: [GroupRecord] {
+        cluster.directory?.table.groups.filter {
+            $0.keyspace?.string == "drawn" && $0.part?.isEmpty == false
+        } ?? []
+    }
+
+    /// Waits until the directory has the keyspaces' groups with their present keys, and no plan runs.
+    private func settle() async {
+        await cluster.wait(atMost: .seconds(120)) {
+            guard let directory = cluster.directory, !directory.plans.contains(where: \.isRunning),
+                ["whole", "drawn"].compactMap({ GroupName($0) })
+                    .allSatisfy({ directory.table.isReady(keyspace: $0) }),
+                groups.allSatisfy(cluster.hasPresentEpoch)
+            else { return "the groups don't come to rest" }
+            return nil
+        }
+    }
+
+    /// Splits and merges the drawn keyspace's groups while `body` runs.
+    private func whileOperating(pauseMilliseconds: Int = 40, _ body: () async throws -> Void)
+        async rethrows
+    {
+        isCalling = true
+        defer { isCalling = false }
+        let operating = Environment.spawn { [self] in
+            for _ in 0..<12 where isCalling {
+                await cluster.sleep(for: .milliseconds(random.number(in: 0...pauseMilliseconds)))
+                await splitOrMerge()
             }
+        }
+        try await body()
+        isCalling = false
+        await operating.value
+    }
+
+    private func splitOrMerge() async {
+        let key: String = random.pick(scripts.keys)
+        let function: KeyFunction? = cluster.clientKeyspace("drawn").router.keyFunction
+        guard
+            let owner = groups.first(where: {
+                $0.part?.with(function).contains(key.keyBytes) == true
+            })
+        else { return }
+        let other: GroupRecord? = random.element(groups.filter { $0.name != owner.name })
+        if let other, random.chance(300) {
+            let merged: Void? = try? await cluster.merge(owner.name.string, into: other.name.string)
+            if merged != nil { counts.count("merges") }
+        } else {
+            await split(owner, at: random.chance(700) ? key : nil)
         }
     }
 
     private func split(_ group: GroupRecord, at key: String?) async {
         let isInside: Bool =
-            group.part?.placement == .key && key.map { reference.prefix(of: $0) ?? $0 } != key
+            reference.declaration == .wholeKeyspace
+            || group.part?.placement == .key && key.map { reference.partition(of: $0) ?? $0 } != key
         do throws(KraftError) {
             try await cluster.node(cluster.anyNode).cluster
                 .split(group.name.string, at: key, force: true).wait(timeout: .seconds(5))

@@ -1,24 +1,27 @@
 import KraftTestKit
 
-/// Draws the scripts of a program with a partition key. Most keep to their partitions. The others reach for
+/// Draws the scripts of a `LayoutProgram`. Most keep to the keys that they may use. The others reach for
 /// near neighbours, such as `a` or `a2/1` from `a/1`.
 struct PartitionScripts {
-    /// Ascending.
-    static let keys: [String] = ["a", "a2", "d", "g"].flatMap { tenant in
-        ["", "/", "/1", "/1/", "/1/x", "/1/y", "/2/x", "/2/y"].map { tenant + $0 }
-    }
-
-    private let reference: PartitionedDictionary
+    let keys: [String]
+    var reference: PartitionedDictionary
+    /// An expiry that is refused could succeed under a later declaration, at a time that nobody knows.
+    var deadlinesMayStray: Bool = true
     private var random: SeededRandom
     private var lastID: Int = 0
 
     init(seed: UInt64, for reference: PartitionedDictionary) {
+        let tenants: [String] =
+            reference.position == .tag ? ["{a}", "{a2}", "{d}", "g"] : ["a", "a2", "d", "g"]
+        keys = tenants.flatMap { tenant in
+            ["", "/", "/1", "/1/", "/1/x", "/1/y", "/2/x", "/2/y"].map { tenant + $0 }
+        }
         self.reference = reference
         random = SeededRandom(seed: seed, stream: 10_901)
     }
 
     mutating func query() -> Script {
-        let key: String = random.pick(Self.keys)
+        let key: String = random.pick(keys)
         let steps: [Script.Step] = (0..<random.pick(1, 2, 3)).map { _ in
             read(from: key, strays: true)
         }
@@ -26,7 +29,7 @@ struct PartitionScripts {
     }
 
     mutating func command() -> Script {
-        var script: Script = command(on: random.pick(Self.keys), strays: true)
+        var script: Script = command(on: random.pick(keys), strays: true)
         guard !reference.isSQL, let prefix = reference.prefix(of: script.key ?? ""),
             random.chance(200)
         else { return script }
@@ -34,20 +37,31 @@ struct PartitionScripts {
         let key: String = "\(prefix)due/\(script.id)"
         let later: [Script.Step] =
             script.id.isMultiple(of: 2)
-            ? steps(on: key, strays: true)
+            ? steps(on: key, strays: deadlinesMayStray)
             : [.read(other(than: key, strays: false)), .writeSum(other(than: key, strays: false))]
         script.steps.insert(.setDeadline(key, milliseconds: random.pick(0, 10), later), at: 0)
         return script
     }
 
+    /// Writes a key of its tenant from what it reads in another.
+    mutating func linkingCommand() -> Script {
+        let key: String = random.pick(keys.filter { $0.contains("/") })
+        let (read, written): (String, String) = (
+            other(than: key, strays: false), other(than: key, strays: false)
+        )
+        return script(on: key, [.read(read), .writeSum(written)])
+    }
+
     /// At most one command may be refused, because it depends on the borders which of two refusals is told.
     mutating func transaction() -> [Script] {
-        let first: String = random.pick(Self.keys)
+        reference.isInTransaction = true
+        defer { reference.isInTransaction = false }
+        let first: String = random.pick(keys)
         let count: Int = random.pick(2, 3, 4)
         let stray: Int = random.below(count)
         return (0..<count).map { index in
             let key: String =
-                random.chance(400) ? other(than: first, strays: false) : random.pick(Self.keys)
+                random.chance(400) ? other(than: first, strays: false) : random.pick(keys)
             return command(on: key, strays: index == stray)
         }
     }
@@ -65,7 +79,9 @@ struct PartitionScripts {
     private mutating func steps(on key: String, strays: Bool) -> [Script.Step] {
         (0..<random.pick(1, 2, 3, 4)).map { _ in
             guard random.chance(650) else { return read(from: key, strays: strays) }
-            let target: String = other(than: key, strays: strays)
+            var target: String = other(than: key, strays: strays)
+            // Whether SQL refuses such a write depends on whether its statement changes a row.
+            if reference.writesOnlyOwnKey, reference.areTogether(key, target) { target = key }
             return random.pick(
                 .write(target, nil), .write(target, 1), .writeSum(target), .writeSum(target))
         }
@@ -76,22 +92,27 @@ struct PartitionScripts {
             other(than: key, strays: strays), other(than: key, strays: strays)
         )
         let mayBeRefused: Bool = strays && random.chance(200)
+        let hasRanges: Bool = reference.allowsRanges(from: key) || mayBeRefused
+        let hasOpenWalks: Bool = reference.allowsOpenWalks(from: key) || mayBeRefused
         switch random.below(6) {
-        case 0 where first != second: return .readBetween(min(first, second), max(first, second))
-        case 1 where !reference.isSQL || mayBeRefused:
+        case 0 where first != second && hasRanges:
+            return .readBetween(min(first, second), max(first, second))
+        case 1 where hasOpenWalks:
             return .readBetween(random.pick("", first), nil)
-        case 2 where !reference.isSQL || mayBeRefused: return .count
+        case 2 where hasOpenWalks: return .count
         case 3 where mayBeRefused:
             return .readRange(prefix: first.hasSuffix("/") ? first : first + "/")
-        case 3, 4: return reference.prefix(of: key).map { .readRange(prefix: $0) } ?? .read(first)
+        case 3, 4:
+            guard hasRanges, let prefix = reference.prefix(of: key) else { return .read(first) }
+            return .readRange(prefix: prefix.hasSuffix("}") ? prefix + "/" : prefix)
         default: return .read(first)
         }
     }
 
     private mutating func other(than key: String, strays: Bool) -> String {
         guard !strays || !random.chance(70) else {
-            return random.pick(Self.keys.filter { $0.first == key.first || random.chance(100) })
+            return random.pick(keys.filter { $0.first == key.first || random.chance(100) })
         }
-        return random.element(Self.keys.filter { reference.areTogether(key, $0) }) ?? key
+        return random.element(keys.filter { reference.areTogether(key, $0) }) ?? key
     }
 }
