@@ -52,6 +52,7 @@ private struct LateTimers: ExpiringStateMachine {
     func answer(_ key: String) -> Int { 0 }
     mutating func expire(_ key: String, at context: ApplyContext) {
         if context.hasMigrated(to: "times") { records[key] = nil }
+        if key == "greedy" { records["other"] = .never }
     }
 }
 
@@ -85,6 +86,17 @@ private struct LateTimers: ExpiringStateMachine {
             until: GroupTime(milliseconds: 5),
             from: ApplyContext(index: 1).migrated(LateTimers.self))
         #expect(timers.records.map(\.value.milliseconds) == [6])
+    }
+
+    @Test func `without a partition key, an expiry uses only its own record`() {
+        var timers = LateTimers()
+        timers.records["greedy"] = GroupTime(milliseconds: 5)
+        let error = #expect(throws: KraftError.self) {
+            try timers.expireRecords(
+                until: .never, from: ApplyContext(index: 1).migrated(LateTimers.self))
+        }
+        #expect(error?.message.contains("declares no partition key") == true)
+        #expect(timers.records.map(\.key) == ["greedy".keyBytes])
     }
 
     @Test func `a context takes a number, and each earlier spelling of an index`() {

@@ -235,6 +235,16 @@ private struct OwnBatch: RecordStateMachine {
             held.linkedKeys == nil && held.advanceRefusal != nil && held.machine.records["a"] == 3)
     }
 
+    @Test func `a batch of the program's own keeps to the position from format 9 on`() {
+        var held = TransactionalMachine(OwnBatch())
+        let calls: [Seats.Call] = [.init("a", .set("a", 1)), .init("a", .set("a", 2), .get("b"))]
+        let endings = held.run(
+            entries: calls.map(Group.Held.encoding), owning: Group().owned, noting: ChangeLog(),
+            format: 9)
+        #expect(endings[0] == .applied && endings[1].isRefusal(naming: "uses the key \"b\""))
+        #expect(held.machine.records["a"] == 1)
+    }
+
     @Test func `postponing overwrites no record of the group that takes the keys`() throws {
         var (giver, taker) = (Group(), Group(owned: KeyPart(.key, from: "m".keyBytes)))
         giver.run(.init("due/a", .set("due/a", 100)))

@@ -65,14 +65,17 @@ private struct Group {
 
     var held = Held(Tenants())
     let log = ChangeLog()
+    var owned: KeyPart? = KeyPart(allOf: .key)
+    /// The format of the entries, and what the group's log declares.
+    var rules: (format: Int, key: PartitionKey) = (9, Tenants.partitionKey)
 
     subscript(key: String) -> Int? { held.machine.records[key] }
 
     @discardableResult
     mutating func run(_ command: Held.Command) -> Held.Ending {
         held.run(
-            entries: [Held.encoding(command)], owning: KeyPart(allOf: .key), noting: log, format: 8,
-            at: 1
+            entries: [Held.encoding(command)], owning: owned, noting: log, format: rules.format,
+            declaring: rules.key, at: 1
         )[0]
     }
 
@@ -182,6 +185,44 @@ private struct Group {
         group.finish("a/1", isCommitted: isCommitted)
         #expect([group["a/2"], group["a/3"]] == (isCommitted ? [nil, 5] : [1, nil]))
         #expect(!group.held.hasLocks && group.run(.init("a/9", .set("a/limit", 1))) == .applied)
+    }
+
+    @Test(arguments: [6, 7, 8])
+    func `old entries replay as under the program without a declaration`(format: Int) throws {
+        var group = Group(rules: (format, .undeclared))
+        var earlier = TransactionalMachine(group.held.machine.seats)
+        let steps: [Seats.Step] = [.set("b/2", 5), .sum(prefix: ""), .clear(prefix: "a2/"), .count]
+        for step in steps {
+            let call = Seats.Call("a/1", step)
+            _ = earlier.run(
+                entries: [Group.Held.encoding(call)], owning: group.owned, noting: ChangeLog(),
+                format: format, at: 1)
+            #expect(group.run(call) == .applied && group.held.digest() == earlier.digest())
+        }
+        #expect(try group.prepare(.init("a/1", .set("a/2", 7))) == [])
+        #expect(try group.prepare(.init("a/1", .set("a/1", 7))) == ["a/1"])
+
+        group.rules = Group().rules
+        #expect(group.run(.init("a/2", .get("a/1"))) == .locked && group.held.linkedKeys == nil)
+        group.finish("a/1")
+        #expect(group["a/1"] == 7 && group["b/2"] == 5 && !group.held.hasLocks)
+        #expect(group.run(.init("a/1", steps[0])).isRefusal(naming: #""b/""#))
+    }
+
+    @Test func `queries and transactions keep to their position in a divided partition`() throws {
+        var group = Group(owned: KeyPart(.key, from: [], to: "b/5".keyBytes))
+        for (key, isWhole) in [("a/1", true), ("b/1", false)] {
+            var (query, isAllowed) = (Group.Held.Query(key), true)
+            query.owned = group.owned
+            _ = group.held.answerUnlocked(key, on: key.keyBytes, at: .zero, &isAllowed) {
+                query.owned
+            }
+            #expect(
+                isAllowed == isWhole && "\(group.held.answer(query))".contains("isolate") != isWhole
+            )
+        }
+        #expect(try group.prepare(.init("b/1", .set("b/2", 1))) == [])
+        #expect(try group.prepare(.init("b/1", .set("b/1", 2))) == ["b/1"])
     }
 
     @Test func `a transaction that writes more keys than a group can lock is refused`() throws {

@@ -51,6 +51,18 @@ struct TransactionalMachineTests {
         #expect(counts(machine) == ["a": 3, "b": 1])
     }
 
+    @Test func `a command that leaves a second key behind fails its transaction from format 9 on`()
+    {
+        var machine = Held(Counters())
+        let share = transaction([("a", 1), ("greedy", 2)])
+        #expect(machine.apply(.atomic(share), at: at(1)) == .otherRecord)
+        #expect(machine.apply(.prepare(head(), share), at: at(2)) == .otherRecord)
+        #expect(counts(machine).isEmpty && !machine.hasLocks)
+        machine.follow(nil)
+        #expect(numbers(machine.apply(.atomic(share), at: at(3))) == [1, 2])
+        #expect(counts(machine) == ["a": 1, "greedy": 2])
+    }
+
     @Test("what was promised happens, whatever the machine does to the key meanwhile")
     func promise() {
         var machine = Held(Counters())

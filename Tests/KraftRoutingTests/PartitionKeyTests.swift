@@ -8,6 +8,7 @@ import Testing
         arguments: [
             (tenants, "acme/issue/7", "acme/"), (tenants, "acme/", "acme/"), (tenants, "/a", "/"),
             (tenants, "acme", nil), (tenants, "", nil), (.wholeKey, "acme/7", nil),
+            (.wholeKeyspace, "acme/7", ""), (.wholeKeyspace, "", ""),
             (.components(2, separator: ":"), "user:42:orders", "user:42:"),
             (.components(2, separator: ":"), "user:42", nil),
             (.components(2, separator: "::"), "a:::b:c::d", "a:::b:c::"),
@@ -32,6 +33,9 @@ import Testing
             #expect(PartitionKey(code: code) == nil)
         }
         #expect(Self.tenants.code == 0x1_2F01 && PartitionKey.wholeKey.code == 0x100)
+        #expect(
+            PartitionKey.wholeKeyspace.code == 0x102
+                && "\(PartitionKey.wholeKeyspace)" == "wholeKeyspace")
         #expect("\(Self.tenants)" == #"components(1, separator: "/")"#)
     }
 
@@ -41,6 +45,23 @@ import Testing
         }
         for border in ["", "acme", "acme/", "acme0"] { #expect(try rejection(border) == nil) }
         #expect(try rejection("acme/m")?.contains(#"inside the partition "acme/""#) == true)
+    }
+
+    @Test func `a move may join a divided partition, but divides no whole one`() throws {
+        func keys(from border: String) throws -> KeyPart {
+            try #require(KeyPart(.key, from: Array(border.utf8)))
+        }
+        let (all, upper) = (try keys(from: ""), try keys(from: "acme/m"))
+        #expect(Self.tenants.isDivided(by: upper) && !Self.tenants.isDivided(by: all))
+        #expect(try !Self.tenants.isDivided(by: keys(from: "acme/")))
+        #expect(try Self.tenants.rejection(toTaking: keys(from: "acme/x"), from: upper) == nil)
+        #expect(try Self.tenants.rejection(toTaking: keys(from: "b/x"), from: upper) != nil)
+
+        let whole = PartitionKey.wholeKeyspace
+        #expect(whole.isDivided(by: upper) && !whole.isDivided(by: KeyPart(allOf: .hash)))
+        #expect(whole.rejection(toTaking: upper, from: all) != nil)
+        #expect(try whole.rejection(toTaking: keys(from: "b"), from: upper) == nil)
+        #expect(whole.borders(near: [[98]], in: all).isEmpty)
     }
 
     @Test(arguments: [tenants, .components(255, separator: "🙂"), .wholeKey])

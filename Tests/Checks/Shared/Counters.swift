@@ -29,11 +29,12 @@ struct Counters: KeyedStateMachine, BinaryCodable {
     static func key(of query: String) -> [UInt8]? { query.isEmpty ? nil : Array(query.utf8) }
     static func isRefusal(_ reply: Int64) -> Bool { reply < 0 }
 
-    /// Replies with the new count, or -1 if it would be negative.
+    /// Replies with the new count, or -1 if it would be negative. The key "greedy" also sets another.
     mutating func apply(_ step: Step, at context: ApplyContext) -> Int64 {
         let count = counts[step.key, default: 0] + step.by
         guard count >= 0 else { return -1 }
         counts[step.key] = count
+        if step.key == "greedy" { counts["other"] = count }
         return count
     }
 

@@ -12,7 +12,8 @@ struct Seats: RecordStateMachine, PostponableStateMachine {
         case addLater(String, milliseconds: Int)
         /// Looks the key up in a constant table.
         case price(String)
-        case fail
+        case fail, count
+        case walk(from: String)
     }
 
     struct Call: Codable, BinaryCodable {
@@ -48,6 +49,8 @@ struct Seats: RecordStateMachine, PostponableStateMachine {
                 records["due/" + key] = Int(context.time.milliseconds) + span
             case .price(let key): sum += prices[key] ?? 0
             case .fail: throw Failure()
+            case .count: sum += records.count
+            case .walk(let start): sum += records[from: start].first?.value ?? 0
             }
         }
         return sum
