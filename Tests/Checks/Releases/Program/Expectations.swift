@@ -63,10 +63,6 @@ func readNotes<Notes: Decodable>(in folder: String) throws -> Notes {
     return try JSONDecoder().decode(Notes.self, from: json)
 }
 
-func writeNotes(_ notes: some Encodable, in folder: String) throws {
-    try JSONEncoder().encode(notes).write(to: URL(filePath: folder + "/notes.json"))
-}
-
 /// The longest time to live of a session.
 let day = Duration.seconds(86_400)
 

@@ -63,6 +63,8 @@ extension Format6 {
 
     struct Bank<V: Version>: RecordStateMachine {
         static var typeName: String { "Bank" }
+        /// The writer declared none.
+        static var partitionKey: PartitionKey { .components(1, separator: "/") }
         static var migrations: [Migration] {
             let all = [
                 Migration("no-overdrafts"),

@@ -30,6 +30,7 @@ extension Format7 {
             case sum(prefix: String)
             case total
         }
+        static let partitionKey = PartitionKey.components(1, separator: "/")
         var records = Records<Entry>()
 
         static func key(of command: Command) -> String {
@@ -165,6 +166,7 @@ extension Format7 {
             case share(String, from: String)
             case raise(String)
         }
+        static let partitionKey = PartitionKey.components(1, separator: "/")
         var records = Records<Box>()
 
         static func key(of command: Command) -> String {
@@ -191,6 +193,7 @@ extension Format7 {
     }
 
     struct Ledger: SQLiteModel {
+        static let partitionKey = PartitionKey.components(1, separator: "/")
         static let schema = "CREATE TABLE accounts (name TEXT PRIMARY KEY, cents INTEGER) STRICT"
         static let keyColumns = ["accounts": "name"]
 

@@ -17,6 +17,9 @@ import KraftSQLite
 ///     deleted, discarded, reused    keyspaces that were deleted
 ///     rebuilt  another cluster, whose directory was rebuilt
 ///
+/// Up to 0.8.0, the writer declared no partition key. `Shop`, `Ledger` and `Boxes` declare theirs in
+/// place.
+///
 /// No result depends on the date: a deadline is either seconds or a thousand years away.
 enum Format7 {
     static let session = SessionID(7)
@@ -31,7 +34,7 @@ enum Format7 {
     private static func checkFolders(_ folder: String) async throws {
         let first = try await Node.start(3, in: folder + "/nodes")
         try await checkReplicas(first)
-        try await checkLinks(first[0])
+        try await checkPartitions(first[0])
         try await checkDeletedKeyspaces(first.map(\.kraft))
         try await first.each { await $0.kraft.shutdown() }
 
@@ -51,7 +54,7 @@ enum Format7 {
         _ = try await node.kraft.restore(node.boxes, from: folder + "/boxes", timeout: timeout)
         try await eventually { try await node.shop.read(.count("acme/soon")) == 0 }
         try await checkKeyspaces(node, .linearizable)
-        try await checkLinks(node)
+        try await checkPartitions(node)
         try await node.kraft.cluster.isolate(prefix: "kept/", in: "tenants", timeout: timeout)
         try await checkChanges(node)
         await node.kraft.shutdown()
@@ -113,7 +116,8 @@ enum Format7 {
         try await expect(.badRequest) { try await node.boxes.read("box/bad", consistency) }
     }
 
-    private static func checkLinks(_ node: Node) async throws {
+    /// No split parts the keys that calls have used together.
+    private static func checkPartitions(_ node: Node) async throws {
         for (group, key) in [("shop.1", "acme/p"), ("shop.2", "the/ot"), ("ledger.1", "acme/c")] {
             let error = try await thrown {
                 try await node.kraft.cluster.split(group, at: key).wait(timeout: timeout)

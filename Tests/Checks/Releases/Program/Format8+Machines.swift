@@ -36,8 +36,34 @@ extension Format8 {
         }
     }
 
-    /// Has no partition key, so its groups learn which keys are linked.
+    /// The writer's machine. It had no partition key, so its groups have stored which keys are linked.
+    struct UndeclaredCounters: RecordStateMachine {
+        static let typeName = "Counters"
+        var records = Records<Int>()
+
+        static func key(of command: Command) -> String { command.key }
+        mutating func apply(_ command: Command, at context: ApplyContext) -> Int {
+            command.apply(to: &records)
+        }
+        func answer(_ key: String) -> Int { records[key] ?? 0 }
+    }
+
+    /// The same machine after the upgrade step, for commands that use keys with different prefixes.
+    struct WholeCounters: RecordStateMachine {
+        static let typeName = "Counters"
+        static let partitionKey = PartitionKey.wholeKeyspace
+        var records = Records<Int>()
+
+        static func key(of command: Command) -> String { command.key }
+        mutating func apply(_ command: Command, at context: ApplyContext) -> Int {
+            command.apply(to: &records)
+        }
+        func answer(_ key: String) -> Int { records[key] ?? 0 }
+    }
+
+    /// The same machine after the upgrade step, for commands that use keys with one prefix.
     struct Counters: RecordStateMachine {
+        static let partitionKey = PartitionKey.components(1, separator: "/")
         var records = Records<Int>()
 
         static func key(of command: Command) -> String { command.key }
@@ -84,16 +110,18 @@ extension Format8 {
     struct Node: Sendable {
         let kraft: KraftMultiRaft
         let links: Keyspace<Counters>
-        let walks: Keyspace<Counters>
+        let walks: Keyspace<WholeCounters>
         let parts: Keyspace<TenantCounters>
         let credits: Keyspace<SQLiteMachine<Credits>>
         let tenants: KeyspaceFamily<TenantCounters>
 
-        private init(_ kraft: KraftMultiRaft) async throws {
+        init(_ kraft: KraftMultiRaft) async throws {
             self.kraft = kraft
             tenants = try await kraft.keyspaceFamily(prefix: "tenant-") { TenantCounters() }
             async let links = kraft.keyspace("links", .range(borders: ["m"])) { Counters() }
-            async let walks = kraft.keyspace("walks", .range(borders: ["sam/m"])) { Counters() }
+            async let walks = kraft.keyspace("walks", .range(borders: ["sam/m"])) {
+                WholeCounters()
+            }
             async let parts = kraft.keyspace("parts", .hash(groups: 2)) { TenantCounters() }
             async let credits = kraft.keyspace("credits", .range(borders: ["m/"])) {
                 SQLiteMachine(Credits())

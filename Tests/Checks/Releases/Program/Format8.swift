@@ -11,10 +11,19 @@ import Kraft
 ///     credits   SQL with a partition key, and a backup
 ///     tenant-   a family with a living and a deleted keyspace
 ///     late      another cluster, whose third founder never ran. With 0.8.0 it stayed in format 3
+///
+/// The writer declared no partition key for `links`, `walks` and `late`. The check declares them in
+/// place.
 enum Format8 {
-    static let partitions = ["acme/", "beta/", "globex/", "initech/", "zeta/"]
+    /// What 0.8.0 computes from these folders for the groups with links.
+    private static let digests: [String: UInt64] = [
+        "links.1": 0xDCF7_3451_B9CB_DF72, "links.1.2": 0x6D43_EE23_A79C_2651,
+        "links.2": 0x102B_18D1_E4C1_19B8, "walks.1": 0x975E_26FF_421A_B29C,
+        "walks.2": 0x6FAD_423F_7D6E_56CD,
+    ]
+    private static let partitions = ["acme/", "beta/", "globex/", "initech/", "zeta/"]
 
-    struct Notes: Codable {
+    private struct Notes: Decodable {
         /// What the cluster without its third founder answered for this key.
         var bob: Int
     }
@@ -27,6 +36,7 @@ enum Format8 {
     }
 
     private static func checkFolders(_ folder: String) async throws {
+        try await checkUndeclaredProgram(folder)
         // The second start reads what the first one has left.
         for round in 0..<2 {
             let nodes = try await Node.start(3, in: folder)
@@ -37,30 +47,70 @@ enum Format8 {
                     try await node.walks.has(["sam": 3, "ada": 1, "trash/a": 3, "bob": 2], .local)
                     return true
                 }
+                try await checkDigests(node)
                 try expect(try await node.tenants.list().names, is: ["acme"])
                 try expect(try await node.tenants.open("acme").read("ada/b"), is: 1 + round)
                 let groups = await node.kraft.status().groups
                 try expect(groups.allSatisfy { $0.halt == nil && $0.divergence == nil })
             }
             _ = try await nodes[2].tenants.open("acme").propose(.pair("ada/a", "ada/b"))
-            if round == 1 { try await checkLinks(nodes[0]) }
+            if round == 1 { try await checkDeclarations(nodes[0]) }
             try await nodes.each { await $0.kraft.shutdown() }
         }
     }
 
-    private static func checkLinks(_ node: Node) async throws {
-        let cluster = node.kraft.cluster
-        for (keyspace, key) in [
-            (node.links, "beta/m"), (node.links, "the/ot"), (node.walks, "bob/m"),
-        ] {
-            try await expect(.conflict) {
-                try await cluster.split(keyspace.owner(of: key).string, at: key).wait(
-                    timeout: timeout)
+    /// Node 1 runs the writer's program, and the others have taken the upgrade step. So only node 1
+    /// keeps the cluster in format 8, and its folder can go back.
+    private static func checkUndeclaredProgram(_ folder: String) async throws {
+        let nodes = try await startNodes(3, in: folder, ports: 7400)
+        async let declared = Array(nodes[1...]).each { try await Node($0) }
+        let error = try await thrown {
+            try await nodes[0].keyspace("links", .range(borders: ["m"])) { UndeclaredCounters() }
+        }
+        try expect(error.code, is: .configuration)
+        try expect(error.message.contains("static let partitionKey"))
+        _ = try await declared
+        try await eventually { await nodes[1].status().lagging == [1] }
+        // Any node waits 10 seconds for groups that its program hasn't opened.
+        try await Task.sleep(for: .seconds(12))
+        for node in nodes { try expect(await node.status().lagging, is: [1]) }
+        try await nodes.each { await $0.shutdown() }
+    }
+
+    private static func checkDigests(_ node: Node) async throws {
+        for (group, digest) in digests {
+            try await eventually {
+                try expect(
+                    [group: try await node.kraft.digest(of: group).digest], is: [group: digest])
+                return true
             }
         }
-        // The forced split has made this half forget its links.
-        try await cluster.split("links.1", at: "acme/b").wait(timeout: timeout)
-        try expect(try await node.walks.propose(.first("sam", prefix: "sam/")), is: 6)
+    }
+
+    /// The commands that linked keys work again, once the partitions that a border divides are joined.
+    private static func checkDeclarations(_ node: Node) async throws {
+        let (cluster, links, walks) = (node.kraft.cluster, node.links, node.walks)
+        try await eventually { await node.kraft.status().format == .newest }
+        try expect(try await links.propose(.pair("beta/ada", "beta/sam")), is: 2)
+        try await expect(.badRequest) { try await links.propose(.pair("ada", "bob")) }
+        for key in ["beta/m", "the/ot"] {
+            try await expect(.conflict) {
+                try await cluster.split(links.owner(of: key).string, at: key).wait(timeout: timeout)
+            }
+        }
+
+        let divided = try await thrown { try await links.propose(.pair("acme/ada", "acme/sam")) }
+        try expect(divided.message.contains("cluster.isolate"))
+        try await cluster.isolate(prefix: "acme/", in: "links", timeout: timeout)
+        try expect(try await links.propose(.sum("acme/sum", prefix: "acme/")), is: 2)
+
+        let apart = try await thrown { try await walks.propose(.first("sam", prefix: "sam/")) }
+        try expect(apart.message.contains("cluster.merge"))
+        try await cluster.merge("walks.2", into: "walks.1").wait(timeout: timeout)
+        try expect(try await walks.propose(.sum("sam", prefix: "sam/")), is: 9)
+        try await expect(.conflict) {
+            try await cluster.split("walks.1", at: "m").wait(timeout: timeout)
+        }
     }
 
     private static func checkBackups(_ folder: String) async throws {

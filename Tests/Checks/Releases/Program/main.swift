@@ -5,8 +5,8 @@ import Foundation
 
 typealias Part = (subfolder: String, run: @Sendable (String) async throws -> Void)
 
-let writers: [Part] = [("/keys", Format8.write), ("/closures", Format7.write)]
-let newestReaders: [Part] = [("/closures", Format7.check), ("/keys", Format8.check)]
+let writers: [Part] = [("/closures", Format7.write)]
+let newestReaders: [Part] = [("/closures", Format7.check)]
 
 /// The parts of a release run side by side. A release that isn't listed has `newestReaders`.
 let earlierReaders: [String: [Part]] = [
@@ -16,6 +16,7 @@ let earlierReaders: [String: [Part]] = [
     "eb461d13": [("", Format5.check)],
     "8918d183": [("", Format6.check)],
     "8e439e51": [("", Format7.check), ("/interrupted", Format7.checkInterrupted)],
+    "e4366d63": [("/closures", Format7.check), ("/keys", Format8.check)],
 ]
 
 let arguments = Array(CommandLine.arguments.dropFirst())
