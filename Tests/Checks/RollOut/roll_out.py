@@ -3,15 +3,17 @@
 
 Usage: roll_out.py OLD_TREE NEW_TREE
 
-The folder Program is linked with the release build of each tree. The steps are those of
-docs/upgrading.md.
+The folder Program is linked with the release build of each tree, and once more with the new tree
+and Declarations.swift. The steps are those of docs/upgrading.md.
 """
 
 import json
 import random
 import re
+import shutil
 import sys
 import threading
+import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -29,11 +31,14 @@ DIRECTORY = "kraft.directory"
 # How many steps of each load a node must have acknowledged for the roll-out to go on.
 PROGRESS = {"closures": 8, "holds": 8, "rows": 8, "tenants": 1}
 PAUSE_SECONDS = {"closures": 0.01, "holds": 0.03, "rows": 0.02, "tenants": 1.0}
+# Longer than a node waits for groups that its program hasn't opened, before it marks its folder.
+MARKING_SECONDS = 12
+UNDECLARED = "declares no partition key"
 
 
 class RollOut:
-    def __init__(self, processes: Processes, old: Path, new: Path) -> None:
-        self.processes, self.old, self.new = processes, old, new
+    def __init__(self, processes: Processes, old: Path, undeclared: Path, new: Path) -> None:
+        self.processes, self.old, self.undeclared, self.new = processes, old, undeclared, new
         self.cluster = Cluster(processes, old)
         self.loads = Loads(self.cluster)
         self.programs: dict[int, Path] = {}
@@ -108,7 +113,8 @@ class RollOut:
     def split(self, node: int, keyspace: str, border: str) -> None:
         group = f"{keyspace}.{1 if border < 'm' else 2}"
         count = len(self.lasting_groups(node))
-        key = {"at": border}
+        # In format 8, an upgraded node doesn't look where the linked keys of a group are.
+        key = {"at": border, "force": keyspace == "wallets" and self.programs[node] == self.new}
         wait_until(f"{group} is split at {border}", lambda: (
             len(self.lasting_groups(node)) > count
             or self.loads.post(node, f"v1/groups/{group}/split", key)[1]))
@@ -191,6 +197,36 @@ class RollOut:
 
     # Steps
 
+    def try_undeclared(self, *nodes: int) -> None:
+        """Starts the program without the upgrade step, which is refused. Then the nodes go back."""
+        def is_refused(node: int) -> bool:
+            answer = self.cluster.request(node, "POST", "/open", json.dumps("wallets"))
+            self.loads.last_error = f"node {node}, open: {answer.status} {answer.text}"
+            return UNDECLARED in answer.text
+
+        def expect_refusal(node: int) -> None:
+            wait_until(f"node {node} refuses the undeclared program", lambda: is_refused(node))
+
+        self.cluster.program = str(self.undeclared)
+        self.cluster.start(*nodes)
+        with ThreadPoolExecutor(len(nodes)) as pool:
+            list(pool.map(expect_refusal, nodes))
+        # Only if all nodes run the new version could one mark its folder.
+        if nodes == NODES:
+            time.sleep(MARKING_SECONDS)
+        self.cluster.kill(*nodes)
+        self.start(self.old, *nodes)
+
+    def forget_the_upgrade_step(self) -> None:
+        with self.phase("one node is refused without a partition key, and goes back"):
+            self.stop(1)
+            self.try_undeclared(1)
+        self.cluster.kill(*NODES)
+        self.loads.nodes = []
+        self.try_undeclared(*NODES)
+        with self.phase("all nodes are refused without a partition key, and go back"):
+            pass
+
     def go_half_way_and_back(self, border: str, kills: bool) -> None:
         earlier = self.format(3)
         with self.phase("two nodes are upgraded"):
@@ -250,6 +286,7 @@ class RollOut:
         earlier = self.format(1)
         with self.phase("before the roll-out"):
             pass
+        self.forget_the_upgrade_step()
         self.go_half_way_and_back("c", kills=False)
         self.go_half_way_and_back("v", kills=True)
         self.finish()
@@ -269,8 +306,10 @@ class RollOut:
         )
 
 
-def link(tree: str, executable: Path) -> Path:
-    sources = Path(__file__).with_name("Program")
+def link(tree: str, executable: Path, *further_files: Path) -> Path:
+    sources = shutil.copytree(Path(__file__).with_name("Program"), f"{executable}-sources")
+    for file in further_files:
+        shutil.copy(file, sources)
     run(Path(tree, "scripts/release-program"), sources, Path(tree, ".build/release"), executable)
     return executable
 
@@ -281,8 +320,10 @@ def main() -> None:
     try:
         with Processes() as processes:
             old = link(sys.argv[1], processes.folder / "old")
-            new = link(sys.argv[2], processes.folder / "new")
-            roll_out = RollOut(processes, old, new)
+            undeclared = link(sys.argv[2], processes.folder / "undeclared")
+            declarations = Path(__file__).with_name("Declarations.swift")
+            new = link(sys.argv[2], processes.folder / "new", declarations)
+            roll_out = RollOut(processes, old, undeclared, new)
             print(f"roll-out: {roll_out.run()}")
     except Failure as failure:
         sys.exit(f"failed: {failure}")

@@ -3,14 +3,16 @@ import KraftSQLite
 import KraftServer
 import Synchronization
 
-/// A keyspace of either state machine.
+/// A keyspace of one of the state machines.
 enum Book {
-    case records(Keyspace<Wallets>)
+    case records(Keyspace<Wallets<Everyone>>)
+    case tenant(Keyspace<Wallets<Tenant>>)
     case rows(Keyspace<SQLiteMachine<Ledger>>)
 
     func propose(_ command: AccountCommand) async throws {
         switch self {
         case .records(let keyspace): _ = try await keyspace.propose(command)
+        case .tenant(let keyspace): _ = try await keyspace.propose(command)
         case .rows(let keyspace): _ = try await keyspace.propose(command)
         }
     }
@@ -20,6 +22,7 @@ enum Book {
     {
         switch self {
         case .records(let keyspace): try await transaction.read(query, in: keyspace)
+        case .tenant(let keyspace): try await transaction.read(query, in: keyspace)
         case .rows(let keyspace): try await transaction.read(query, in: keyspace).get()
         }
     }
@@ -27,6 +30,7 @@ enum Book {
     func add(_ command: AccountCommand, to transaction: InteractiveTransaction) throws {
         switch self {
         case .records(let keyspace): try transaction.add(command, to: keyspace)
+        case .tenant(let keyspace): try transaction.add(command, to: keyspace)
         case .rows(let keyspace): try transaction.add(command, to: keyspace)
         }
     }
@@ -69,9 +73,13 @@ final class AccountService: KraftService {
     @Sendable private func open(_ name: String) async throws -> Bool {
         let routing = KeyspaceRouting.range(borders: name.hasPrefix("tenant") ? [] : ["m"])
         let book: Book =
-            name.hasSuffix("sql")
-            ? .rows(try await kraft.keyspace(name, routing) { SQLiteMachine(Ledger()) })
-            : .records(try await kraft.keyspace(name, routing) { Wallets() })
+            if name.hasSuffix("sql") {
+                .rows(try await kraft.keyspace(name, routing) { SQLiteMachine(Ledger()) })
+            } else if name.hasPrefix("tenant") {
+                .tenant(try await kraft.keyspace(name, routing) { Wallets<Tenant>() })
+            } else {
+                .records(try await kraft.keyspace(name, routing) { Wallets<Everyone>() })
+            }
         books.withLock { $0[name] = book }
         return true
     }
@@ -105,6 +113,7 @@ final class AccountService: KraftService {
     @Sendable private func statement(of account: Account) async throws -> Statement {
         switch try book(of: account) {
         case .records(let keyspace): try await keyspace.read(.statement(account.name))
+        case .tenant(let keyspace): try await keyspace.read(.statement(account.name))
         case .rows(let keyspace): try await keyspace.read(.statement(account.name)).get()
         }
     }

@@ -28,8 +28,15 @@ enum AccountQuery: Codable, BinaryCodable {
     case statement(String)
 }
 
+/// The owner of a keyspace that all accounts share.
+enum Everyone {}
+/// The owner of a keyspace with one group.
+enum Tenant {}
+
 /// Accounts as records. An expiry writes the balance, and so meets the locks of transactions.
-struct Wallets: ExpiringStateMachine {
+/// Holds and statements use several keys, but only `Declarations.swift` has a partition key.
+struct Wallets<Owner: SendableMetatype>: ExpiringStateMachine {
+    static var typeName: String { "Wallets" }
     var records = Records<Entry>()
 
     static func key(of command: AccountCommand) -> String {
