@@ -4,7 +4,7 @@ import KraftTestKit
 import Testing
 
 @Suite struct ClosureFenceScenarios {
-    private typealias Grant = (lock: HeldLock, release: () async throws -> Void)
+    private typealias Grant = (lock: HeldLock, release: @Sendable () async throws -> Void)
 
     /// Runs a scenario with a lock that lasts until the scenario releases it.
     private func run(
@@ -58,9 +58,11 @@ import Testing
                     try transaction.require(grant.lock)
                     let balance: Int = try await transaction.read(.balance("ada"), in: accounts)
                     if runs == 1 {
-                        _ = try await accounts.propose(.init(account: "ada", amount: 7))
+                        try await asRival {
+                            _ = try await accounts.propose(.init(account: "ada", amount: 7))
+                        }
                     }
-                    if runs == 2, isReleased { try await grant.release() }
+                    if runs == 2, isReleased { try await asRival(grant.release) }
                     try transaction.add(.init(account: "sam", amount: balance), to: accounts)
                 }
             } catch let error as KraftError { code = error.code }

@@ -68,7 +68,11 @@ private struct Shop {
             try await accounts.transaction { transaction in
                 runs += 1
                 let balance: Int = try await transaction.read(.balance("ada"), in: accounts)
-                if runs == 1 { _ = try await accounts.propose(.init(account: "ada", amount: 7)) }
+                if runs == 1 {
+                    try await asRival {
+                        _ = try await accounts.propose(.init(account: "ada", amount: 7))
+                    }
+                }
                 try transaction.enqueue(JobRequest(balance), to: "mail", in: shop.queues(on: node))
             }
             #expect(runs == 2)

@@ -58,7 +58,9 @@ import Testing
                     runs += 1
                     let first = try await $0.read("a", in: caller)
                     if runs == 1 {
-                        try await caller.transaction([.init(key: "a"), .init(key: "z")])
+                        try await asRival {
+                            try await caller.transaction([.init(key: "a"), .init(key: "z")])
+                        }
                     }
                     guard try await $0.read("z", in: caller) == first else {
                         try $0.add(.init(key: "k"), to: caller)
@@ -101,37 +103,6 @@ import Testing
                 #expect(error?.refusal(as: Tickets.Refusal.self) == .soldOut(left: 0))
             }
             #expect(try await caller.read("b") == 0)
-        }
-    }
-
-    enum PlainCall: CaseIterable { case read, readAll, scan, write, batch, transaction, report }
-
-    @Test(arguments: PlainCall.allCases, [false, true])
-    func `a closure doesn't wait for its own locks`(call: PlainCall, isOnClient: Bool) throws {
-        try Tickets.run(plan: Tickets.calm) { cluster, tickets in
-            let caller = isOnClient ? tickets.onClient : tickets.on(2)
-            try await caller.transaction([.init(key: "b"), .init(key: "z")])
-            let start = cluster.now
-            var runs = 0
-            try await caller.transaction {
-                runs += 1
-                let seen = try await $0.read("a", in: caller)
-                let nothing = Tickets.Add(key: "a", amount: 0)
-                switch runs == 1 ? nil : call {
-                case nil: _ = try await caller.propose(.init(key: "a"))
-                case .read: #expect(try await caller.read("a") == 1)
-                case .readAll: #expect(try await caller.readAll("") == [2, 0, 1])
-                case .scan:
-                    #expect(try await caller.scan(of: Tickets.Ticket.self).records.count == 3)
-                case .write: _ = try await caller.propose(nothing)
-                case .batch: _ = try await caller.propose([nothing])[0].get()
-                case .transaction: try await caller.transaction([nothing, .init(key: "z")])
-                case .report: #expect(try await caller.report("") == [2, 0, 1])
-                }
-                try $0.add(.init(key: "a", amount: seen), to: caller)
-            }
-            #expect(cluster.now - start < .milliseconds(call == .report ? 400 : 100))
-            #expect(try await caller.read("a") == 2 && runs == 2)
         }
     }
 
@@ -210,8 +181,8 @@ import Testing
                 runs += 1
                 let seen = try await $0.read("z", in: counters)
                 await cluster.sleep(for: .milliseconds(50))
-                let later = try await counters.read("z")
-                #expect((later == seen) == (runs == 2))
+                let later = await Environment.spawn { try? await counters.read("z") }.value
+                #expect((try #require(later) == seen) == (runs == 2))
                 try $0.add(.init("a", by: seen), to: counters)
             }
             #expect(runs == 2)
@@ -227,7 +198,11 @@ import Testing
                     try? await caller.transaction {
                         runs += 1
                         for key in ["price", "a\(task)"] { _ = try await $0.read(key, in: caller) }
-                        if runs == 1 { _ = try await caller.propose(.init(key: "a\(task)")) }
+                        if runs == 1 {
+                            try await asRival {
+                                _ = try await caller.propose(.init(key: "a\(task)"))
+                            }
+                        }
                         if runs == 2 { await cluster.sleep(for: .seconds(1)) }
                         try $0.add(.init(key: "a\(task)"), to: caller)
                     }
@@ -253,7 +228,7 @@ import Testing
             try await caller.transaction {
                 runs += 1
                 let left = try await $0.read("a", in: caller)
-                if runs == 1 { _ = try await caller.propose(.init(key: "a")) }
+                if runs == 1 { try await asRival { _ = try await caller.propose(.init(key: "a")) } }
                 if runs == 2 { await cluster.sleep(for: .seconds(1)) }
                 try $0.add(.init(key: "a", amount: -left), to: caller)
             }

@@ -104,7 +104,7 @@ private enum Yes: Declaring { static let partitionKey = PartitionKey.components(
         }
     }
 
-    enum Observer: CaseIterable { case ofAnotherKey, inClosure, outside }
+    enum Observer: CaseIterable { case ofAnotherKey, outside }
 
     /// The closure's second run outlasts the lease, and somebody looks for the result meanwhile.
     @Test(arguments: Observer.allCases)
@@ -118,19 +118,18 @@ private enum Yes: Declaring { static let partitionKey = PartitionKey.components(
                     ? await (try? timeline.read(.value(result))) == 0 : false
             }
             let outside = Environment.spawn { await findsNothingAfterLease() }
-            var (runs, wasMissed) = (0, false)
+            var runs = 0
             try await timeline.transaction {
                 runs += 1
                 _ = try await $0.read(.value("b/"), in: timeline)
-                if runs == 1 { _ = try await timeline.propose(.init(key: "b/")) }
-                guard try await $0.read(.isAhead("a/lease"), in: timeline) == 1 else { return }
-                if runs == 2, observer == .inClosure { wasMissed = await findsNothingAfterLease() }
-                if runs == 2 {
-                    await cluster.sleep(for: .milliseconds(observer == .inClosure ? 0 : 150))
+                if runs == 1 {
+                    try await asRival { _ = try await timeline.propose(.init(key: "b/")) }
                 }
+                guard try await $0.read(.isAhead("a/lease"), in: timeline) == 1 else { return }
+                if runs == 2 { await cluster.sleep(for: .milliseconds(150)) }
                 try $0.add(.init(key: runs == 1 ? "z/1" : result), to: timeline)
             }
-            wasMissed = await outside.value || wasMissed
+            let wasMissed = await outside.value
             // An observer from outside waits for a result whose key is locked.
             #expect(wasMissed == (observer != .outside))
             #expect(try await (timeline.read(.value(result)) == 0) == wasMissed)
