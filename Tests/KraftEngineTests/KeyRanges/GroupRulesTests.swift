@@ -20,6 +20,8 @@ struct GroupRulesTests {
         let samples: [(order: RangeOrder, hex: HexBytes)] = [
             (.confine(all), "0B 00 01000000 00000000"), (.audit, "0F"), (.auditFootprints, "11"),
             (.auditPartitions(.components(1, separator: "/")), "12 012F0100 00000000"),
+            (.auditPositions(.undeclared, isInPlace: false), "16 00000000 00000000 00"),
+            (.auditPositions(.wholeKeyspace, isInPlace: true), "16 02010000 00000000 01"),
             (.skip(upTo: GroupTime(milliseconds: 0x0102)), "0C 0201000000000000"),
             (
                 .reassign(all, at: Epoch(2), to: Epoch(0x0402)),
@@ -32,6 +34,37 @@ struct GroupRulesTests {
             #expect(decode(order: bytes) == sample.order)
             #expect(decode(order: bytes + [0]) == nil)
             for count in bytes.indices { #expect(decode(order: Array(bytes[..<count])) == nil) }
+        }
+    }
+
+    @Test func `the rules of format 9 have these bytes, and an adopter begins below them`() {
+        func decode(_ hex: HexBytes) -> GroupRules? {
+            hex.bytes.withUnsafeBytes {
+                var reader = ByteReader($0)
+                return try? GroupRules(from: &reader)
+            }
+        }
+        let declared = GroupRules(
+            auditLevel: .positions, partitionKey: .wholeKey, isDeclaredInPlace: true)
+        let samples: [(GroupRules, HexBytes)] = [
+            (GroupRules(auditLevel: .positions), "0000000000000000 56 0000000000000000"),
+            (declared, "0000000000000000 D6 0001000000000000"),
+        ]
+        for (rules, bytes) in samples { #expect(hex(rules) == bytes && decode(bytes) == rules) }
+        #expect(decode("0000000000000000 D6 0000000000000000") == nil, "nothing is declared")
+        #expect(decode("0000000000000000 96 0001000000000000") == nil, "the level is too low")
+        #expect(declared.ofAdopter(declaring: .undeclared) == GroupRules(auditLevel: .partitions))
+    }
+
+    @Test func `a group takes one declaration in place, and admits a program without it`() throws {
+        let node = try TestNode(groups: 1, limits: LostLog.limits)
+        let (slot, deadline) = (node.slots[0], node.now + .seconds(1))
+        let programs: [PartitionKey] = [.undeclared, .wholeKey, .wholeKeyspace]
+        for logged in programs {
+            let order = RangeOrder.auditPositions(logged, isInPlace: false)
+            try node.withEngine { $0.order(order, slot, .engine, deadline: deadline) }
+            let admitted: [Bool] = programs.map { node.engine.groups[slot].admits($0) }
+            #expect(admitted == [true, true, !logged.isDeclared])
         }
     }
 
