@@ -37,18 +37,66 @@ import Testing
         }
     }
 
-    @Test func `a record that can't expire stays, and holds up nothing`() throws {
+    /// Expects a refusal that names the record.
+    private static func expectRefusal(
+        of key: String, _ code: KraftError.Code = .badRequest, _ call: () async throws -> Void
+    ) async {
+        do {
+            try await call()
+            Issue.record("the call has read \(key)")
+        } catch {
+            #expect((error as? KraftError)?.code == code, "\(error)")
+            #expect("\(error)".contains("\"\(key)\" is past its deadline"), "\(error)")
+        }
+    }
+
+    @Test func `no read on a full disk sees a record that is due`() throws {
+        try Tickets.run(plan: Tickets.calm) { cluster, tickets in
+            _ = try await tickets.on(1).propose(.init(key: "a", seconds: 20))
+            _ = try await tickets.on(1).propose(.init(key: "b"))
+            for node in cluster.nodes {
+                cluster.simulation.putForeignData(on: node, leaving: 0)
+                cluster.simulation.fillDisk(node, for: .seconds(200), refusesWrites: true)
+            }
+            _ = try? await tickets.on(1).propose(.init(key: "c"), timeout: .seconds(1))
+            await cluster.sleep(for: .seconds(25))
+            for caller in cluster.nodes.map(tickets.on) {
+                #expect(try await caller.read("b") == 1)
+                await Self.expectRefusal(of: "a", .unavailable) {
+                    _ = try await caller.read("a", timeout: .seconds(1))
+                }
+            }
+            for node in cluster.nodes { cluster.simulation.putForeignData(on: node, leaving: nil) }
+            await cluster.sleep(for: .seconds(200))
+            #expect(try await tickets.on(1).read("a") == 0)
+        }
+    }
+
+    @Test func `no call reads a record that can't expire, and that holds up no other`() throws {
         try Tickets.run { cluster, tickets in
             let expiries: [Tickets.Expiry] = [.stay, .fail, .deleteAndCount(in: "z"), .delete]
             let keys = ["a", "b", "c", "d"]
             _ = await tickets.on(1).propose(
                 zip(keys, expiries).map { .init(key: $0, seconds: 1, expiry: $1) })
             await cluster.sleep(for: .seconds(3))
-            #expect(try await tickets.on(2).read(keys).map { try $0.get() } == [1, 1, 1, 0])
+            for caller in [tickets.on(2), tickets.onClient] {
+                let expired: Int = try await caller.read("d")
+                #expect(expired == 0)
+                #expect(try await caller.propose(.init(key: "e")) > 0)
+                await Self.expectRefusal(of: "a") { _ = try await caller.read("a") }
+                await Self.expectRefusal(of: "b") { _ = try await caller.read("b", .local) }
+                await Self.expectRefusal(of: "c") { _ = try await caller.propose(.init(key: "c")) }
+                await Self.expectRefusal(of: "a") { _ = try await caller.readAll("") }
+                await Self.expectRefusal(of: "a") { _ = try await caller.scan() }
+                await Self.expectRefusal(of: "b") {
+                    _ = try await caller.transaction { try await $0.read("b", in: caller) }
+                }
+                await Self.expectRefusal(of: "b", .conflict) {
+                    try await caller.transaction([.init(key: "z"), .init(key: "b")])
+                }
+            }
             let health = await cluster.node(1).cluster.health()
             #expect("\(health)".contains("is undone: it must delete the record"))
-            _ = try await tickets.on(1).propose(.init(key: "a", seconds: 0))
-            #expect(try await tickets.on(2).read("a") == 0)
         }
     }
 }

@@ -58,7 +58,7 @@ private struct Group {
         case .own(let sum), .reported(let sum, _): "\(sum)"
         case .locked, .overtaken: "waits"
         case .forbidden: "forbidden"
-        case .refused: "refused"
+        case .refused, .stalled: "refused"
         }
     }
 }

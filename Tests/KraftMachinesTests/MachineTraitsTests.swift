@@ -63,15 +63,15 @@ private struct OwnNumbers: RecordStateMachine, BuiltInStateMachine {
         #expect(Counters.makeStorage() is PlainKeyStorage<Counters>)
     }
 
-    @Test func `a cache that can't be tended well gets a warning that says what happens`() {
-        #expect(CachingValue.traits.tendsCache && CachingValue.traitWarning == nil)
-        #expect(Numbers.traitWarning == nil)
+    @Test func `a cache that can't be tended well has a fault that says what happens`() {
+        #expect(CachingValue.traits.tendsCache && CachingValue.traitFault == nil)
+        #expect(Numbers.traitFault == nil)
 
         #expect(!CachingObject.traits.tendsCache)
-        #expect(CachingObject.traitWarning?.contains("class, so its tendCache is never") == true)
+        #expect(CachingObject.traitFault?.contains("class, so its tendCache is never") == true)
         #expect(!CachingOffLoop.traits.tendsCache)
-        #expect(CachingOffLoop.traitWarning?.contains("appliesOffLoop, so its tendCache") == true)
+        #expect(CachingOffLoop.traitFault?.contains("appliesOffLoop, so its tendCache") == true)
         #expect(MigratingMachine<MigratingObject>.traits.tendsCache)
-        #expect(MigratingObject.traitWarning?.contains("runs while commands change") == true)
+        #expect(MigratingObject.traitFault?.contains("runs while commands change") == true)
     }
 }

@@ -69,14 +69,6 @@ struct ModelCheckTests {
         (table("at TEXT, CHECK (at < date('now'))"), "CHECK (at < date('now')) of the table u"),
         (table("n INT DEFAULT 'none'"), "of u.n doesn't fit"),
         (table("n BLOB DEFAULT ''"), "of the type BLOB"),
-        (
-            table("n INT DEFAULT 1, FOREIGN KEY (k, n) REFERENCES t ON DELETE SET NULL"),
-            "SET NULL of u (k, n)"
-        ),
-        (
-            table("n INT DEFAULT 1, FOREIGN KEY (k, n) REFERENCES t ON DELETE SET DEFAULT"),
-            "CASCADE"
-        ),
         (table("n INT, FOREIGN KEY (k, n) REFERENCES t (k, v)"), "u (k, n) REFERENCES t (k, v)"),
         (table("FOREIGN KEY (k) REFERENCES t"), "mismatch"),
         (trigger("UPDATE", "UPDATE t SET v = CURRENT_TIME"), "trigger g on t uses CURRENT_TIME"),
@@ -110,6 +102,31 @@ struct ModelCheckTests {
         ),
         (trigger("UPDATE OF v, typo", "SELECT 1"), "t.typo"),
         (table("n INT, FOREIGN KEY (k, n) REFERENCES t ON UPDATE SET NULL"), "ON UPDATE SET NULL"),
+        (
+            table("n INT, FOREIGN KEY (k, n) REFERENCES t ON DELETE SET NULL"),
+            "SET NULL of u (k, n)"
+        ),
+        (table("n INT, FOREIGN KEY (k, n) REFERENCES t ON DELETE SET DEFAULT"), "CASCADE"),
+        ("CREATE INDEX i ON t (k) WHERE length(json_array(v)) > 5", "index i puts t.v into JSON"),
+    ])
+    func `a fault is refused, unless a group has it already`(sql: String, words: String) throws {
+        let error = #expect(throws: DatabaseError.self) { try warnings(sql) }
+        #expect(error?.message.contains(words) == true, "\(error?.message ?? "")")
+        let steps = [
+            SchemaMigration("fault", sql: sql), SchemaMigration("next", sql: "ALTER TABLE t ADD x"),
+        ]
+        try Varied.$migrations.withValue(steps) {
+            let faults: [String] = try Machine.check(folders: []).faults
+            #expect(faults.count == 1)
+            let machine = Machine(Varied())
+            let refused = machine.rehearse(upTo: 2, sparing: [], isInKeyspace: true)
+            #expect(refused.step == 0 && refused.failure?.contains(words) == true)
+            #expect(machine.migrate(to: 1, sparing: []).step == 1)
+            #expect(machine.rehearse(upTo: 2, sparing: [], isInKeyspace: true).step == 2)
+        }
+    }
+
+    @Test(arguments: [
         ("CREATE TABLE u (id TEXT, k TEXT, PRIMARY KEY (id, k)) STRICT", "not to u.k"),
         ("DROP TABLE t; CREATE TABLE t (id TEXT PRIMARY KEY, k TEXT) STRICT", "not to t.k"),
     ])
@@ -133,6 +150,7 @@ struct ModelCheckTests {
             "CREATE TABLE changes (k TEXT NOT NULL PRIMARY KEY, at DATETIME(6)); "
                 + trigger("INSERT", "INSERT INTO changes (k) VALUES (new.k)"),
             "CREATE VIEW w AS SELECT k, value FROM t, json_each(v); CREATE TRIGGER g INSTEAD OF UPDATE OF Value ON w BEGIN SELECT new.k; END",
+            "CREATE INDEX i ON t (json_array(v)) WHERE v ->> 'a' OR json_array(json(v)) > '['",
             "ALTER TABLE t ADD x NOT NULL DEFAULT 0; ALTER TABLE t ADD y CHECK (k IS NOT NULL)",
             "ALTER TABLE t ADD x AS (n) NOT NULL; " + trigger("INSERT", "SELECT new.x"),
         ] as [String])
@@ -147,7 +165,19 @@ struct ModelCheckTests {
         try SQLiteMachine<Console>.checkSchema()
     }
 
-    @Test func `a later step ends a warning`() throws {
+    @Test func `no command adds a row under a key beyond the limits`() {
+        let group = ShopGroup.filled(format: 8)
+        #expect(group.run("", "INSERT INTO t VALUES ('', 1)") == "")
+        group.format = 9
+        #expect(group.run("", "UPDATE t SET v = 2 WHERE k = ''") == "")
+        #expect(group.read("", "SELECT v FROM t WHERE k = ''") == "2")
+        #expect(group.run("", "DELETE FROM t WHERE k = ''") == "")
+        #expect(group.run("", "INSERT INTO t VALUES ('', 1)").contains("a key of 0 bytes"))
+        #expect(group.read("", "SELECT v FROM t WHERE k = ''") == "")
+    }
+
+    @Test func `a later step ends a warning or a fault`() throws {
+        #expect(try warnings(trigger("UPDATE OF typo", "SELECT 1"), "DROP TRIGGER g") == [])
         #expect(try warnings(trigger("INSERT", "SELECT random()"), "DROP TRIGGER g") == [])
         let wrong = SchemaMigration("x") { try $0.execute("ALTER TABLE t ADD x NOT NULL") }
         let right = SchemaMigration("y", sql: "ALTER TABLE t ADD x NOT NULL DEFAULT 0")
@@ -203,7 +233,7 @@ struct ModelCheckTests {
             let machine = try scratch.open(Varied())
             try machine.migrate()
             try machine.persist(checkpoint(1))
-            let warnings = try Machine.check(folders: [scratch.folder()])
+            let warnings = try Machine.check(folders: [scratch.folder()]).warnings
             #expect(try warnings.count == 2 && warnings == Machine.schemaWarnings())
         }
     }

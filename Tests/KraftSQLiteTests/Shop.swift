@@ -173,7 +173,7 @@ final class SQLGroup<Model: ShopModel> {
             (try? answer.get()) ?? "\(answer)"
         case .locked, .overtaken: "locked"
         case .forbidden: "forbidden"
-        case .refused(let reason): reason
+        case .refused(let reason), .stalled(let reason): reason
         }
     }
 

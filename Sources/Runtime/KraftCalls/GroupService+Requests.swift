@@ -141,11 +141,6 @@ extension GroupService {
             return
         }
         guard let key = keyspace.key(ofCommand: attempt.payload) else { throw undecodable }
-        if key.isEmpty || key.count > KeyBytes.sizeLimitBytes,
-            let warning = table.warning(ofKeySize: key.count)
-        {
-            (host as? any KeyspaceLog)?.warn(warning, about: table.name)
-        }
         try check(key, of: attempt, name, table)
     }
 

@@ -339,11 +339,14 @@ final class GroupService: LoopServer, @unchecked Sendable {
         if call.attempt.views != nil {
             host.views.open(for: call, box, at: slot, of: keyspace, on: host)
         }
+        if box.traits.program.expiring != nil {
+            call.attempt.stalledTime = stalledTime(for: call, in: slot)
+        }
         let answer =
             call.attempt.poll.map {
                 changes.answer(
                     $0.poll, from: box, at: slot, of: keyspace, lastLock: call.attempt.lastLock,
-                    under: call.attempt.closure?.attempt)
+                    under: call.attempt.closure?.attempt, stalledAt: call.attempt.stalledTime)
             }
             ?? call.attempt.reportStep.map {
                 reports.answer($0, to: call, from: box, at: slot, of: keyspace)
@@ -352,6 +355,15 @@ final class GroupService: LoopServer, @unchecked Sendable {
         if end == nil, call.attempt.poll == nil { box.meter.countReads(call.attempt.readCount) }
         let index = host.inspect { $0.queriedIndex(of: slot) }
         handle(answer, of: box, to: call, group, at: index, waitingUntil: end)
+    }
+
+    /// Nil for the reads that don't wait for expiries anyway. A report runs the expiries itself.
+    private func stalledTime(for call: GroupCall, in slot: GroupSlot) -> GroupTime? {
+        let consistency: ReadConsistency = call.attempt.consistency
+        guard consistency == .linearizable || consistency == .lease, call.attempt.reportStep == nil
+        else { return nil }
+        let now: Instant = host.now
+        return host.inspect { $0.stalledTime(of: slot, now: now) }
     }
 
     /// The time on the group's clock for which a query is answered. A closure may name one on the cluster's clock.

@@ -206,6 +206,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         query.owned = keyRules.ownedKeys(for: call)
         query.closure = call.attempt.closure
         query.allowedPrefixes = call.attempt.allowedPrefixes
+        query.stalledTime = call.attempt.stalledTime
         guard box.anyWorker == nil else {
             return .slow { [query, mayWait = call.attempt.mayWait] in
                 if mayWait, let span = box.withMachine({ $0.machine.waitTime(for: own) }) {
@@ -254,6 +255,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
                 Self.deliver(answer, to: nil)
             case .locked, .overtaken: .failed(.disturbedReport)
             case .refused(let reason): .failed(KraftError(.badRequest, reason))
+            case .stalled(let reason): .failed(KraftError(.unavailable, reason))
             case .forbidden: .failed(.usesOtherKeys)
             }
         }
@@ -295,6 +297,8 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
             return .locked(upTo: lock)
         case .refused(let reason):
             return .failed(KraftError(.badRequest, reason, group: call.group))
+        case .stalled(let reason):
+            return .failed(KraftError(.unavailable, reason, group: call.group))
         case .forbidden: return .failed(.usesOtherKeys)
         }
     }
@@ -423,7 +427,9 @@ extension TransactionalMachine: ViewedMachine {
     fileprivate func answerAtOnce(
         _ read: KeyspaceRead<Machine>, at now: GroupTime, _ keyRules: KeyRuleProposer
     ) -> Bool {
-        guard read.isAwaited, !isContended, let key = read.routingKey, isQuick(read.query) else {
+        guard read.isAwaited, !isContended, !hasFailedExpiries, read.attempt.stalledTime == nil,
+            let key = read.routingKey, isQuick(read.query)
+        else {
             return false
         }
         var isAllowed: Bool = true
@@ -440,7 +446,7 @@ extension TransactionalMachine: ViewedMachine {
         into answer: UnsafeMutablePointer<Machine.Answer>, owned: () -> KeyPart?
     ) -> Bool {
         guard isQuick(query) else { return false }
-        if lastLock > .zero, isContended {
+        if lastLock > .zero && isContended || hasFailedExpiries {
             return answerUnlessLocked(query, at: now, owned(), into: answer)
         }
         var isAllowed: Bool = true

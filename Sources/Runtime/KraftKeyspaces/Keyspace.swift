@@ -75,7 +75,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
             var requests = EncodedRequests(capacity: commands.count)
             for index in results.count..<commands.count {
                 let command: Schema.Command = commands[index]
-                requests.append(on: checkedKey(of: command)) { command.encode(into: &$0) }
+                requests.append(on: Schema.key(of: command)) { command.encode(into: &$0) }
                 if requests.isFull { break }
             }
             let batch = AwaitedBatch(requests, in: onLoop, timeout: onLoop.span(timeout))
@@ -270,20 +270,8 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         var writer = ByteWriter(capacity: 224)
         command.encode(into: &writer)
         onLoop.commands.add(
-            writer.bytes, on: checkedKey(of: command), timeout: onLoop.span(timeout), for: waiter,
+            writer.bytes, on: Schema.key(of: command), timeout: onLoop.span(timeout), for: waiter,
             in: onLoop)
-    }
-
-    @inline(__always)
-    private func checkedKey(of command: Schema.Command) -> [UInt8] {
-        let key: [UInt8] = Schema.key(of: command)
-        if key.isEmpty || key.count > KeyBytes.sizeLimitBytes { warn(ofKeySize: key.count) }
-        return key
-    }
-
-    @inline(never)
-    private func warn(ofKeySize sizeBytes: Int) {
-        if let warning = table.warning(ofKeySize: sizeBytes) { warn(warning) }
     }
 
     @inline(never)

@@ -29,7 +29,6 @@ package final class KeyspaceTable: Sendable {
     private let closed = Atomic(false)
     private let evicting = Atomic(false)
     private let hasSetAside: Atomic<Bool> = Atomic(false)
-    private let hasWarnedOfKeySize: Atomic<Bool> = Atomic(false)
 
     private struct State {
         var router: Router
@@ -191,14 +190,6 @@ package final class KeyspaceTable: Sendable {
             state.shared = value
             return value
         }
-    }
-
-    /// The warning for a command whose key is empty or too long; nil after the first one. Such a
-    /// command isn't refused, because released programs have stored such keys.
-    package func warning(ofKeySize sizeBytes: Int) -> String? {
-        guard !hasWarnedOfKeySize.exchange(true, ordering: .relaxed) else { return nil }
-        return "a command has a key of \(sizeBytes) bytes, which no transaction can use: "
-            + "give each key 1 to \(KeyBytes.sizeLimitBytes) bytes"
     }
 
     func isLocked(_ reply: UnsafeRawBufferPointer) -> Bool {

@@ -53,13 +53,14 @@ extension KraftMultiRaft: ClusterHost {
     package func check(
         _ type: any RelationalStateMachine.Type, named name: String, on adapter: AdapterControl,
         for isSelected: @escaping @Sendable (GroupName) -> Bool
-    ) async throws(KraftError) -> [String] {
+    ) async throws(KraftError) -> SchemaFindings {
         let runtime: NodeRuntime = try await started().runtimes[adapter.host.adapterIndex]
         let folders: [String]? = await runtime.run { driver in
             driver.engine.names(after: name).filter(isSelected)
                 .map { driver.states.lane(of: $0).folder.path }
         }
-        let result: Result<[String], any Error> = await withUnsafeContinuation { continuation in
+        let result: Result<SchemaFindings, any Error> = await withUnsafeContinuation {
+            continuation in
             DispatchQueue.global().async {
                 continuation.resume(returning: Result { try type.check(folders: folders ?? []) })
             }

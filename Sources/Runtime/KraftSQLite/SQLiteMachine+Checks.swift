@@ -1,6 +1,8 @@
+import KraftMachines
+
 /// Checks a model before it gets any rows.
 extension SQLiteMachine {
-    /// Checks the model's schema, and runs all its migrations on an empty database. Opening a keyspace
+    /// Checks the model's schema, and runs all its migrations on an empty database. Creating a keyspace
     /// or a group makes the same check, but leaves a table in `temp` to the step's rehearsal.
     ///
     /// - Throws: A `DatabaseError` if the schema or a migration is invalid, or breaks a rule of
@@ -14,11 +16,14 @@ extension SQLiteMachine {
     /// - Returns: An empty list for a sound model.
     /// - Throws: What `checkSchema()` throws.
     public static func schemaWarnings() throws -> [String] {
-        try ModelCheck(schema: schema, refusesTemp: true).run(with: [])
+        let findings: SchemaFindings = try ModelCheck(schema: schema, refusesTemp: true).run(
+            with: [])
+        if let fault = findings.faults.first { throw DatabaseError(fault) }
+        return findings.warnings
     }
 
     @discardableResult
-    package static func check(folders: [String]) throws -> [String] {
+    package static func check(folders: [String]) throws -> SchemaFindings {
         try ModelCheck(schema: schema).run(with: folders.map(StateFolder.init))
     }
 }

@@ -99,8 +99,17 @@ extension SQLiteMachine: RelationalStateMachine {
         try? withStore { store in
             try store.atomically(isKept: false) {
                 (outcome.hasAdmitted, outcome.failure) = try store.admitWaiting(in: free, by: rules)
+                let earlier: [String] = try SchemaFaults(store: store).all()
                 let failure: String? = try store.advance(to: step, sparing: [], by: rules)
                 if store.step > outcome.step {
+                    // Only the rehearsal refuses this, so that logged steps replay as they did.
+                    if let fault = try SchemaFaults(store: store).all().first(where: {
+                        !earlier.contains($0)
+                    }) {
+                        let name: String = store.schema.migrations[store.step - 1].name
+                        outcome.failure = "the migrations up to '\(name)' add a fault: \(fault)"
+                        return
+                    }
                     outcome.failure = try store.admitWaiting(in: free, by: rules).failure
                     if outcome.failure == nil { outcome.step = store.step }
                 }

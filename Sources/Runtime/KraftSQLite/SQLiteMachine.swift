@@ -33,7 +33,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     static var schema: Schema {
         Schema(
             script: Model.schema, keyColumns: Model.keyColumns, migrations: Model.migrations,
-            isPartitioned: Model.partitionKey.isDeclared && !Model.partitionKey.isWholeKeyspace)
+            isPartitioned: Model.partitionKey.isDeclared && !Model.partitionKey.isWholeKeyspace,
+            isWholeKeyspace: Model.partitionKey.isWholeKeyspace)
     }
 
     let model: Model

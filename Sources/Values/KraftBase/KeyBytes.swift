@@ -4,6 +4,10 @@ public struct KeyBytes: Hashable, Sendable {
     /// The longest key in bytes. The shortest has one byte.
     @inlinable public static var sizeLimitBytes: Int { 4_096 }
 
+    @inlinable package static func allows(sizeBytes: Int) -> Bool {
+        (1...sizeLimitBytes).contains(sizeBytes)
+    }
+
     public let bytes: [UInt8]
 
     /// Nil if there are too few or too many bytes.

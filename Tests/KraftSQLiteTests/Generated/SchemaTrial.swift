@@ -192,7 +192,10 @@ final class SchemaTrial {
         for group in groups {
             let outcome = group.replicas[0].rehearse(
                 upTo: stepCount, sparing: [], isInKeyspace: true)
-            guard let failure = outcome.failure else { continue }
+            // Stored groups have taken steps with `SchemaFaults`, so those must work too.
+            guard let failure = outcome.failure, !failure.contains("' add a fault: ") else {
+                continue
+            }
             guard step.mistake == nil else { throw Mismatch(description: failure) }
             history.append("-- refused: \(failure)")
             reached.insert("refusal by a rehearsal")

@@ -56,7 +56,7 @@ final class ChangeService: @unchecked Sendable {
     /// Answers a poll on a replica that a leader has confirmed.
     func answer(
         _ poll: ChangePoll, from box: MachineBox, at slot: GroupSlot, of keyspace: HostedKeyspace,
-        lastLock: LogIndex, under attempt: TransactionID?
+        lastLock: LogIndex, under attempt: TransactionID?, stalledAt stalledTime: GroupTime?
     ) -> EncodedAnswer {
         guard box.traits.hasFeed else {
             let reason: String = "only records, a cache and SQLite have a feed of changes"
@@ -68,7 +68,8 @@ final class ChangeService: @unchecked Sendable {
                 interval: keys.intersection(poll.interval),
                 part: part.with(keyspace.table.first.keyFunction),
                 limit: poll.limit, visitLimit: ChangeService.pageLimit,
-                sizeLimitBytes: min(poll.sizeLimitBytes, GroupJournal.readLimitBytes))
+                sizeLimitBytes: min(poll.sizeLimitBytes, GroupJournal.readLimitBytes),
+                stalledTime: stalledTime)
             guard box.anyWorker != nil else {
                 return wanted.scan(box, of: keyspace, lastLock: lastLock, under: attempt)
             }

@@ -7,6 +7,8 @@ struct PageRequest: Sendable {
     var limit: Int
     var visitLimit: Int
     var sizeLimitBytes: Int
+    /// See `Attempt.stalledTime`. Only a scan has one.
+    var stalledTime: GroupTime?
 
     /// Call it on the thread that owns the machine.
     func read(_ box: MachineBox) -> RecordsPage {
@@ -61,6 +63,13 @@ struct PageRequest: Sendable {
             lock = table.lock(from: [], before: nil, upTo: lastLock)
         }
         if let lock { return .locked(upTo: lock) }
+        if box.traits.program.expiring != nil,
+            let refusal = box.audited?.refusal(
+                toScan: KeyInterval(start: interval.start, end: page.next ?? interval.end),
+                stalledAt: stalledTime)
+        {
+            return .failed(refusal)
+        }
         var changes = ChangeReply.Changes(version: 0)
         guard page.append(to: &changes) else {
             return .failed(

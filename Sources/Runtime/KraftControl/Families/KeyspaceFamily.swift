@@ -76,7 +76,8 @@ extension KraftClusterNode {
         let definition = try FamilyDefinition(
             prefix: prefix, routing, settings: settings, options: options, make)
         let adapter: AdapterControl = try await adapter(named: options.adapter)
-        try await checkSchema(of: Machine.self, named: prefix, on: adapter) { _ in false }
+        // The family's keyspaces may exist, so a fault refuses only `create`.
+        _ = try await creationFault(of: Machine.self, named: prefix, on: adapter) { _ in false }
         return KeyspaceFamily(kraft: host, definition: try await register(definition))
     }
 }

@@ -32,7 +32,10 @@ extension KraftCluster {
         }
         let adapter: AdapterControl = try await kraft.adapter(named: options.adapter)
         if kraft.opened(name) == nil {
-            try await kraft.checkSchema(of: Machine.self, named: group, on: adapter) { $0 == name }
+            let fault: String? = try await kraft.creationFault(
+                of: Machine.self, named: group, on: adapter
+            ) { $0 == name }
+            if let fault { try await kraft.refuseCreation(ofGroup: name, for: fault, on: adapter) }
         }
         let isHere = await adapter.run { adapter in
             adapter.host.machines.add(

@@ -13,7 +13,12 @@ extension KraftClusterNode {
         if !isChecked { try Machine.checkMigrations(of: make) }
         let box: MachineBox = MachineBox.wrapping(make())
         if !isChecked, self.opened(name) == nil {
-            try await checkSchema(of: Machine.self, named: name.string, on: adapter) { $0 == name }
+            let fault: String? = try await creationFault(
+                of: Machine.self, named: name.string, on: adapter
+            ) { $0 == name }
+            if let fault, (voters ?? adapter.nodes).contains(node) {
+                try await refuseCreation(ofGroup: name, for: fault, on: adapter)
+            }
         }
         // Without voters, the caller only opens a replica that is here.
         let mayBeAlone: Bool = voters == [] || voters ?? adapter.nodes == [node]
@@ -25,21 +30,6 @@ extension KraftClusterNode {
         guard type(of: opened.box) == type(of: box) else { throw .otherMachine(name) }
         if mayBeAlone { await announceSoleVoter(of: name, on: adapter) }
         return opened
-    }
-
-    /// Checks a SQL machine's schema and the folders of the selected groups, and logs the warnings.
-    ///
-    /// - Parameter name: The keyspace or group that is being opened.
-    func checkSchema(
-        of machine: any StateMachine.Type, named name: String, on adapter: AdapterControl,
-        for isSelected: @escaping @Sendable (GroupName) -> Bool
-    ) async throws(KraftError) {
-        guard let type = machine.traits.relational else { return }
-        for warning in try await host.check(type, named: name, on: adapter, for: isSelected) {
-            logger.warning(
-                "a part of a SQL schema will fail in use",
-                metadata: ["name": "\(name)", "reason": "\(warning)"])
-        }
     }
 
     func opened(_ name: GroupName) -> OpenedGroup? {

@@ -32,11 +32,11 @@ package protocol ClusterHost: AnyObject, KraftClusterNode {
         on adapter: AdapterControl
     ) async throws(KraftError) -> OpenedGroup
     /// Throws `configuration` if a SQL machine's schema is wrong, or if this program is too old for
-    /// the folder of one of the selected groups. Returns the schema's warnings.
+    /// the folder of one of the selected groups.
     func check(
         _ type: any RelationalStateMachine.Type, named name: String, on adapter: AdapterControl,
         for isSelected: @escaping @Sendable (GroupName) -> Bool
-    ) async throws(KraftError) -> [String]
+    ) async throws(KraftError) -> SchemaFindings
     /// Nil if the data folder has none.
     func description(of keyspace: GroupName) async -> KeyspaceDescription?
     /// Whether the data folder has a description, even one that is damaged or belongs to another log.

@@ -39,8 +39,8 @@ extension KraftClusterNode {
     ///   groups is open with another type, the keyspace's groups contradict `routing`, or it was
     ///   created with other arguments, another key function or another `PartitionKey`;
     ///   `configuration` if the node can't listen for clients, this program can't decode a
-    ///   group's snapshot, or a SQL schema is wrong or older than a folder's; `unavailable` if a
-    ///   deletion of the keyspace isn't over after `requestTimeout`.
+    ///   group's snapshot, a SQL schema is wrong or older than a folder's, or a new keyspace's name
+    ///   begins with `kraft-`; `unavailable` if a deletion of the keyspace isn't over after `requestTimeout`.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ routing: KeyspaceRouting, copies: Int? = nil,
         splitSizeBytes: UInt64? = nil, settings: KeyspaceSettings = .init(),

@@ -31,7 +31,12 @@ extension KraftClusterNode {
         try request.check(name: name, with: configuration)
         let adapter: AdapterControl = try await adapter(named: request.options.adapter)
         // This covers all groups that are opened below. Any later folder is made by this program.
-        try await checkSchema(of: Machine.self, named: name, on: adapter) { given.isNamed($0) }
+        let fault: String? = try await creationFault(of: Machine.self, named: name, on: adapter) {
+            given.isNamed($0)
+        }
+        if !request.isMember, let fault = fault ?? Machine.fault(ofKeyspaceName: name) {
+            try await refuseCreation(ofKeyspace: given, for: fault)
+        }
 
         keyspaces.beginOpening(given)
         defer { keyspaces.endOpening(given) }
@@ -114,7 +119,7 @@ extension KraftClusterNode {
 
     /// Opens a group, and returns the error if that fails. It is no error if this node was removed
     /// from the group: the replica comes back when the node is added again. The caller has checked
-    /// the machine with `checkMigrations` and `checkSchema`.
+    /// the machine with `checkMigrations` and `creationFault`.
     package func openMember<Machine: StateMachine & Sendable>(
         _ name: GroupName, _ voters: [NodeID], _ options: GroupOptions,
         _ make: @Sendable () -> Machine

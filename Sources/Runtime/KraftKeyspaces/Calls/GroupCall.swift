@@ -107,6 +107,8 @@ package struct Attempt {
     package var closure: ClosureQuery?
     /// For which time on the cluster's clock the replica has answered such a query.
     package var answerTime: GroupTime = .zero
+    /// The group's time, if a fresh query may meet records that are due. See `Engine.stalledTime`.
+    package var stalledTime: GroupTime?
     /// Set if a query has a key, but each group is asked for its own records. Each `ReportStep` of a
     /// `readAll` has it too.
     package var isForAllGroups: Bool = false

@@ -25,8 +25,6 @@ final class CacheKeeper: @unchecked Sendable {
     private let files: CacheFiles
     private var entries: [GroupName: Entry] = [:]
     private var timer: LoopTimer?
-    /// The types of machines that were checked. A type may have thousands of groups, and gets one warning.
-    private var checkedTypes: Set<ObjectIdentifier> = []
 
     init(_ driver: NodeDriver, dataDirectory: String) {
         self.driver = driver
@@ -34,15 +32,8 @@ final class CacheKeeper: @unchecked Sendable {
             folder: Folder(Folder(dataDirectory).path(of: "caches")), logger: driver.logger)
     }
 
-    /// Registers a replica of a `CachingStateMachine` when it is opened, and warns if its cache can't work.
+    /// Registers a replica of a `CachingStateMachine` when it is opened.
     func add(_ name: GroupName, _ traits: MachineTraits) {
-        if let type = traits.program.caching, checkedTypes.insert(ObjectIdentifier(type)).inserted,
-            let warning = type.traitWarning
-        {
-            driver.logger.warning(
-                "a state machine has abilities that don't work together",
-                metadata: ["group": "\(name)", "reason": "\(warning)"])
-        }
         guard traits.tendsCache else { return }
         if entries[name] == nil { entries[name] = Entry() }
         guard timer == nil else { return }

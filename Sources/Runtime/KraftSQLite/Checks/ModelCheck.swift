@@ -1,3 +1,5 @@
+import KraftMachines
+
 /// Tries a model's schema and migrations on empty databases.
 struct ModelCheck {
     private static let cacheSizeBytes: Int = 1 << 20
@@ -7,11 +9,11 @@ struct ModelCheck {
     /// whether others have taken the step, and must then still open the keyspace.
     var refusesTemp: Bool = false
 
-    /// Throws if the model breaks a rule, and returns its warnings otherwise.
+    /// Throws if the model breaks a rule that no stored group can have broken.
     ///
     /// - Parameter folders: Stored groups, whose steps this program must know. They have checked the
     ///   steps that they have taken, so here those only build the tables.
-    func run(with folders: [StateFolder]) throws -> [String] {
+    func run(with folders: [StateFolder]) throws -> SchemaFindings {
         let steps: [Int] = try folders.map { try Store.check($0, knows: schema) }
         let finished: StateFolder? = zip(folders, steps).first {
             $1 > 0 && $1 == schema.migrations.count
@@ -36,7 +38,9 @@ struct ModelCheck {
         let keys: [String] = try store.modelTables.compactMap {
             try checkKey(of: $0, isAdded: !first.contains($0.plainName.lowercased()), in: store.db)
         }
-        return try history.warnings + keys + SchemaWarnings(store: store).all()
+        return SchemaFindings(
+            faults: try SchemaFaults(store: store).all(),
+            warnings: try history.warnings + keys + SchemaWarnings(store: store).all())
     }
 
     private func checkNames() throws {

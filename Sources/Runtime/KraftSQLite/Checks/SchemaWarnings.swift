@@ -17,7 +17,7 @@ struct SchemaWarnings {
         ).map { ($0, $1, $2, SQLText($3)) }
         var found: [String] = try varyingCalls(in: objects) + defaults()
         for table in store.modelTables {
-            found += try collation(of: table) + foreignKeys(of: table.plainName)
+            found += try foreignKeys(of: table.plainName)
         }
         // Otherwise a wrong foreign key would be blamed on triggers too.
         try store.connection.set(SQLITE_DBCONFIG_ENABLE_FKEY, false)
@@ -94,36 +94,11 @@ struct SchemaWarnings {
         }
     }
 
-    private func collation(of table: Table) throws -> [String] {
-        let name: String = table.plainName
-        guard let (key, collation) = try store.keyCollation(of: table) else { return [] }
-        return [
-            "the key column \(name).\(key) has the collation \(collation), so WHERE \(key) = ? also "
-                + "matches other keys while they are in the same group: remove COLLATE \(collation), "
-                + "and normalize keys before you propose them"
-        ]
-    }
-
     // MARK: Foreign keys and triggers
 
-    /// `Layout` has checked that each foreign key includes the key column.
     private func foreignKeys(of table: String) throws -> [String] {
-        let keys: [(text: String, onDelete: String, onUpdate: String)] = try db.rows(
-            """
-            SELECT ?1 || ' (' || group_concat("from", ', ') || ') REFERENCES ' || "table"
-                || ifnull(' (' || group_concat("to", ', ') || ')', ''), on_delete, on_update
-            FROM pragma_foreign_key_list(?1) GROUP BY id
-            """, table, as: (String, String, String).self)
+        let keys: [ForeignKey] = try ForeignKey.all(of: table, in: db)
         var found: [String] = []
-        for key in keys {
-            for (event, action) in [("DELETE", key.onDelete), ("UPDATE", key.onUpdate)]
-            where action.hasPrefix("SET") {
-                found.append(
-                    "ON \(event) \(action) of \(key.text) overwrites the key column too, which fails or "
-                        + "takes the row from its key: write ON \(event) CASCADE, or drop the action "
-                        + "and set the other columns in the command")
-            }
-        }
         let check: String = "PRAGMA foreign_key_check(\(SQLTokens.quoted(table)))"
         if !keys.isEmpty, let error = try failure({ try store.connection.run(script: check) }) {
             found.append(
@@ -142,25 +117,11 @@ struct SchemaWarnings {
             // A view that can't be read has no columns, and has a warning already.
             let query: String = "SELECT lower(name), hidden FROM pragma_table_xinfo(?)"
             guard let columns = try? db.rows(query, table, as: (String, Bool).self),
-                let start = sql.indices.first(where: {
-                    ["INSERT", "UPDATE", "DELETE"].contains(sql[$0])
-                })
+                let start = sql.triggerEvent
             else { continue }
             let statement: String = SchemaWarnings.statement(
                 sql[start], on: table, columns: columns.filter { !$1 }.map(\.0))
             fired[statement, default: ("\(sql[start]) on \(table)", [])].triggers.append(name)
-            guard sql[start + 1] == "OF",
-                let listed = sql.part(start + 2..<Int.max).split(at: "ON").first
-            else { continue }
-            for item in listed.split(at: ",") where item.indices.count == 1 {
-                let column: String = item.name(at: 0)
-                if columns.contains(where: { $0.0.lowercased() == column.lowercased() }) {
-                    continue
-                }
-                found.append(
-                    "the trigger \(name) waits for updates of \(table).\(column), which is no column: correct the name"
-                )
-            }
         }
         for (sql, (event, names)) in fired.sorted(by: { $0.key < $1.key }) {
             guard let error = try failure(as: .command, { _ = try store.connection.prepare(sql) })

@@ -12,6 +12,8 @@ struct ComputedTable {
         let isNeverNull: Bool
         /// The `WHERE` of a partial index.
         var condition: String?
+        /// The columns that `condition` puts into JSON, in lower case.
+        var conditionInputs: [String] = []
     }
 
     let name: String
@@ -78,6 +80,12 @@ struct ComputedTable {
         }
         if !differences.isEmpty { staleRows = differences.joined(separator: " OR ") }
         let indexed: [String] = try readIndexes(in: db)
+        for (position, index) in indexes.enumerated() {
+            indexes[position].conditionInputs =
+                index.condition.map {
+                    inputs.columns(in: [$0]).map { $0.lowercased() }
+                } ?? []
+        }
         jsonInputs = inputs.columns(in: expressions + indexed)
         writtenJSONInputs = written.columns(in: expressions + indexed)
         let words: Set<String> = Self.operands(of: indexed, through: virtual)

@@ -143,7 +143,7 @@ final class Restrictions {
             guard owner.caller == .command, owner.foreignRow == nil, let owned = owner.owned else {
                 return
             }
-            let isDeletion: Bool = sqlite3_value_int(values?[2]) != 0
+            let isDeletion: Bool = sqlite3_value_int(values?[2]) == 1
             if !isDeletion, let reason = owner.rejection(toKey: values?[0]) {
                 return sqlite3_result_error(call, reason, -1)
             }
@@ -157,6 +157,7 @@ final class Restrictions {
             }
             owner.binding?.noteWrite(to: key)
             owner.changes.add(key, isDeletion: isDeletion)
+            if sqlite3_value_int(values?[2]) == 2 { owner.audit?.noteAddition(of: key) }
             owner.audit?.noteRow(of: key, isDeletion: isDeletion)
             guard !isDeletion || owner.confinesDeletions, !owned.contains(key) else { return }
             let table = sqlite3_value_text(values?[1]).map { String(cString: $0) } ?? ""

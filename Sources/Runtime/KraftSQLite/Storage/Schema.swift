@@ -13,6 +13,8 @@ struct Schema {
     var migrations: [SchemaMigration] = []
     /// Whether the model declares a partition key.
     var isPartitioned: Bool = false
+    /// Whether it declares that all keys stay in one group.
+    var isWholeKeyspace: Bool = false
 
     /// A hash that is equal for schemas that differ only in comments, spacing and the case of
     /// words. Files and snapshots store it, so that data of another schema is refused.

@@ -35,12 +35,14 @@ extension Store {
         guard areWanted != checksKeys else { return }
         for (number, table) in modelTables.enumerated() {
             let (key, literal) = (table.key, table.nameLiteral)
-            let new: String =
-                "SELECT kraft_check_key(new.\(key), \(literal), 0)" + (try markChecks(for: table))
+            let marks: String = try markChecks(for: table)
+            // The number is 0 for a row that is changed, 1 if it is deleted, and 2 if it is inserted.
+            let new: String = "SELECT kraft_check_key(new.\(key), \(literal), 0)" + marks
+            let added: String = "SELECT kraft_check_key(new.\(key), \(literal), 2)" + marks
             let old: String = "SELECT kraft_check_key(old.\(key), \(literal), 1)"
             let compared: String = connection.restrictions.comparedKey(of: table)
             let bodies: [(event: String, body: String)] = [
-                ("INSERT", new), ("DELETE", old),
+                ("INSERT", added), ("DELETE", old),
                 ("UPDATE", "\(old) WHERE old.\(compared) IS NOT new.\(key); \(new)"),
             ]
             for (event, body) in bodies {

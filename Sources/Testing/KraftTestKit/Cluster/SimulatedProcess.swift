@@ -186,7 +186,7 @@ package final class SimulatedProcess: ClusterHost, @unchecked Sendable {
     package func check(
         _ type: any RelationalStateMachine.Type, named name: String, on adapter: AdapterControl,
         for isSelected: @escaping @Sendable (GroupName) -> Bool
-    ) throws(KraftError) -> [String] {
+    ) throws(KraftError) -> SchemaFindings {
         do { return try type.check(folders: []) } catch {
             throw KraftError(.configuration, "\(error)")
         }

@@ -224,7 +224,7 @@ extension DirectoryTable {
     /// - `keyspace`: the name of the group's keyspace, or of a group in that keyspace.
     package func reservation(of name: GroupName, besides keyspace: GroupName) -> String? {
         guard let named = name.keyspaceInName, named != keyspace.keyspaceInName ?? keyspace,
-            named.string.hasPrefix("kraft-") || isFormerKeyspace(named)
+            named.string.hasPrefix(GroupName.servicePrefix) || isFormerKeyspace(named)
         else { return nil }
         return "name: \(name) is reserved for the keyspace \(named)"
     }

@@ -5,7 +5,7 @@ import KraftRouting
 extension GroupName {
     private static let familyPrefix: String = internalPrefix + "family."
     /// The beginning of the names of the services' keyspaces.
-    private static let servicePrefix: String = "kraft-"
+    package static let servicePrefix: String = "kraft-"
 
     /// - Throws: A refusal if the prefix is illegal, or covers a keyspace of Kraft.
     package init(announcingFamily prefix: String) throws(Refusal) {

@@ -129,7 +129,8 @@ extension Engine {
 
     /// The index of the advance that a read must wait for, so that it can't see what has expired.
     /// Appends the advance if necessary. Zero if nothing is due, or if the log has no room: then
-    /// nothing expires, and reads continue. A read also waits for the last wall time entry.
+    /// nothing expires, and reads continue. See `stalledTime` for records that expire.
+    /// A read also waits for the last wall time entry.
     ///
     /// Nil if the read must be retried, because this leader hasn't applied its predecessors'
     /// entries, is transferring leadership, holds its deadlines, or has just started and is waiting
@@ -145,7 +146,21 @@ extension Engine {
             return index
         }
         guard groups[slot].mayAdvanceForRead else { return nil }
-        return appendAdvance(slot, now: now) ?? .zero
+        if let index = appendAdvance(slot, now: now) { return index }
+        // Only a full disk makes the replicas look for records that are due.
+        return replays[slot].ownExpiryMark == nil || disk.isOutOfSpace ? .zero : nil
+    }
+
+    /// The group's time, if something is due and the leader's disk is full; otherwise nil. Reads then
+    /// go on without the advance, so a query must not use the records that are due at this time.
+    package func stalledTime(of slot: GroupSlot, now: Instant) -> GroupTime? {
+        let (leader, time): (NodeID, GroupTime) = (
+            groups[slot].raft.leader, time(of: slot, now: now)
+        )
+        let isFull: Bool =
+            links.peers.position(of: leader).map { links.peers[$0].report.disk.isFull }
+            ?? disk.isOutOfSpace
+        return isFull && groups[slot].deadline <= time ? time : nil
     }
 
     /// How far the group's machine has come with its deadlines.

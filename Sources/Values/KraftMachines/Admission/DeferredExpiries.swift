@@ -37,6 +37,9 @@ struct DeferredExpiries: Equatable, Codable {
     /// Whether nothing expires until the program is corrected. Calls don't wait then.
     var isStuck: Bool { isFull && entries.allSatisfy { $0.refusal != nil } }
     var hasManyRefusals: Bool { entries.count { $0.refusal != nil } >= SkippedExpiries.threshold }
+    var hasRefusals: Bool { skipped != nil || entries.contains { $0.refusal != nil } }
+    /// That of the undone expiries, without the skipped ones.
+    var latestDeadline: GroupTime { entries.reduce(.zero) { max($0, $1.deadline) } }
     var refusal: String? { entries.first { $0.refusal != nil }?.refusal ?? skipped?.refusal }
     var retryTime: GroupTime {
         entries.reduce(skipped?.retryTime ?? .never) { min($0, $1.retryTime) }

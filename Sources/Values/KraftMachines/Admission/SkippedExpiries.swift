@@ -1,7 +1,7 @@
 /// Stands for any number of records whose expiries are refused, so that those don't hold up the others.
 ///
 /// Records expire in the order of their deadlines, so one position in that order says which ones were tried.
-/// The group skips all records up to it, and calls don't wait for them. It retries them in rounds, each of
+/// The group skips all records up to it, and they count as `OverdueRecords`. It retries them in rounds, each of
 /// which goes through the keys in small steps. The limits and pauses are part of the format.
 struct SkippedExpiries: Equatable, Codable {
     /// Skipping begins with this many refused expiries, and ends after a round with less than half as many.

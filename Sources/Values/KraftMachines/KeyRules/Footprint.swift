@@ -31,6 +31,8 @@ package struct Footprint: Sendable {
     private var compactionCount: Int = 256
     /// A record that the run has asked for in vain. See `UnreadableRecords`.
     var unreadableKey: [UInt8]?
+    /// A record that the run has read, and must not have. See `OverdueRecords`.
+    var overdue: OverdueRecords.Found?
     var loans: ObjectLoans?
     /// Empty for a call in a partition.
     var walks = RangeWalks()

@@ -21,6 +21,8 @@ package struct FootprintRecorder {
     var mayHaveDividedPartition: Bool = false
     /// Whether such an access was left out.
     var hasUsedPartition: Bool = false
+    /// Nil if the code may read each record that it sees.
+    var overdue: OverdueRecords?
 
     @inline(__always)
     mutating func follow(_ ownership: borrowing KeyOwnership) {

@@ -42,6 +42,7 @@ package struct KeyRule {
     func verdict(on footprint: consuming Footprint, by caller: Caller) -> Verdict {
         var footprint: Footprint = footprint
         footprint.compact()
+        if let overdue = footprint.overdue { return .refused(overdue.refusal) }
         if let key = footprint.unreadableKey {
             return .refused(UnreadableRecords.refusal(toRead: key))
         }

@@ -27,6 +27,7 @@ public protocol ExpiringStateMachine: RecordStateMachine {
 
     /// Runs like a command on a record that is due. It must delete the record, or give it a later deadline
     /// or none. If it doesn't, or if it throws, it is undone and retried, and health names the key.
+    /// Meanwhile, calls that would read the record are refused.
     mutating func expire(_ key: CommandKey, at context: ApplyContext) throws
 
     /// The migration before which nothing expires, for a program whose earlier version has no deadlines

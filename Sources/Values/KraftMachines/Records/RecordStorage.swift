@@ -110,6 +110,7 @@ final class RecordStorage: @unchecked Sendable {
             if !unreadable.isEmpty, unreadable[Array(key)] != nil { noteUnreadable(Array(key)) }
             return ((location, nil), nil)
         }
+        willRead(KeyInterval(key: Array(key)))
         return ((location, record.value), record.summary.hasObjects ? lend(record) : record.value)
     }
 

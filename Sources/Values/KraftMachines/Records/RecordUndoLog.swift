@@ -221,6 +221,7 @@ final class RecordUndoLog {
         guard let tracker = tracker.map(Unmanaged.passUnretained) else { return }
         // A footprint has all writes.
         if observes(records), target == nil, checkedForms == nil,
+            KeyBytes.allows(sizeBytes: key.count),
             recorder.map({ $0.pointee.footprint == nil }) ?? hasWritten(only: key)
         {
             forgetWrites()
@@ -269,6 +270,7 @@ final class RecordUndoLog {
             if isCommand, let new, checkedForms?.canDecode(new) == false {
                 refusal = UnreadableRecords.refusal(toWrite: key)
             }
+            if old == nil, new != nil { audit.noteAddition(of: key) }
             let digest: UInt64? = new?.summary.digest
             if digest != old?.summary.digest { audit.note(key, isDeletion: digest == nil) }
         }

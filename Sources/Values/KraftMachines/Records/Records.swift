@@ -70,6 +70,7 @@ public struct Records<Value: BinaryCodable>: Sendable {
 
     private var sum: RecordSum {
         storage.watch?.see(nil)
+        storage.willReadAll()
         guard let seen = storage.recorder?.pointee.noteCount() else { return storage.tree.sum }
         var sum = RecordSum()
         storage.tree.visit(from: storage.tree.location(of: seen.start)) { record in
@@ -184,6 +185,7 @@ public struct Records<Value: BinaryCodable>: Sendable {
         if asked.end != nil, let key = storage.unreadable.firstKey(in: range) {
             storage.noteUnreadable(key)
         }
+        storage.willRead(range)
         let start: RecordLocation = storage.tree.location(of: range.start)
         let end: RecordLocation =
             range.end.map { storage.tree.location(of: $0) } ?? storage.tree.end
@@ -258,11 +260,13 @@ extension Records: BidirectionalCollection {
     /// The number of records. A call in a partition counts those of its partition, one by one.
     public var count: Int { sum.count }
     public var startIndex: Index {
+        storage.willReadAll()
         guard let seen = storage.recorder?.pointee.noteCount() else { return Index(.start) }
         return Index(storage.tree.location(of: seen.start))
     }
     public var endIndex: Index {
         storage.watch?.see(nil)
+        storage.willReadAll()
         guard let end = storage.recorder?.pointee.noteCount()?.end else {
             return Index(storage.tree.end)
         }

@@ -33,6 +33,10 @@ protocol KeyStorage<Machine>: AnyObject, Sendable {
     /// The keys that must expire before a call at this time may touch them; nil if none can.
     func dueKeys(at time: GroupTime, in machine: Machine, _ state: KeyedGroupState) -> DueKeys?
 
+    /// The first of these records in a range of keys.
+    func first(of overdue: OverdueRecords, in range: KeyInterval, of machine: Machine)
+        -> OverdueRecords.Found?
+
     /// Runs an encoded command without an effect, and returns the keys that it has used besides its own.
     /// Nil if the storage can't tell.
     func rehearse(
@@ -149,6 +153,9 @@ extension KeyStorage {
     func dueKeys(at time: GroupTime, in machine: Machine, _ state: KeyedGroupState) -> DueKeys? {
         nil
     }
+    func first(of overdue: OverdueRecords, in range: KeyInterval, of machine: Machine)
+        -> OverdueRecords.Found?
+    { nil }
     func rehearse(
         _ command: [UInt8], at context: ApplyContext, in machine: Machine, _ state: KeyedGroupState
     ) -> KeySet? { nil }

@@ -110,8 +110,16 @@ extension RecordKeyStorage {
             && (group.state.cache.avoidsOwnBatch
                 || group.machine.nextDeadline ?? .never <= entry.time)
         group.state.admission.expire(at: entry.time)
-        if expiry != nil { log.audit?.dueKeys = group.overdueKeys }
-        defer { if expiry != nil { log.audit?.dueKeys = nil } }
+        if expiry != nil {
+            log.audit?.dueKeys = group.overdueKeys
+            log.audit?.recorder.pointee.overdue = group.state.overdueForCommands
+        }
+        defer {
+            if expiry != nil {
+                log.audit?.dueKeys = nil
+                log.audit?.recorder.pointee.overdue = nil
+            }
+        }
 
         log.audit?.startRecording(besides: nil)
         if !avoidsOwnBatch {
@@ -158,7 +166,7 @@ extension KeyedGroupState {
     /// Whether the default batch can apply a run of commands. It needs their footprints to find all locks.
     @inline(__always)
     fileprivate var suitsDefaultBatch: Bool {
-        cache.hasDefaultBatch && admission.hasAtMostLocks
+        cache.hasDefaultBatch && admission.hasAtMostLocks && !admission.hasFailedExpiries
             && (isInJudgedBatch || !admission.hasLocks)
     }
 }

@@ -31,6 +31,31 @@ extension RecordKeyStorage {
             deferred: deferred)
     }
 
+    /// Runs a transaction's commands on a copy of their keys, whose `RecordWatch` then refuses those that read
+    /// one of the `OverdueRecords`.
+    func refusingOverdueReads(
+        in copy: inout Machine, _ state: KeyedGroupState,
+        _ run: (inout Machine) throws(TransactionReply) -> [[UInt8]]
+    ) throws(TransactionReply) -> [[UInt8]] {
+        guard let overdue = state.overdueForCommands else { return try run(&copy) }
+        withOwnRecords(of: &copy) {
+            $0.isWatched = true
+            $0.tree.expiry = deadlineRule(state)
+            $0.tree.clearDeadlineBounds()
+        }
+        var footprint: Footprint?
+        return try FootprintRecorder.record(besides: nil, into: &footprint) {
+            FootprintRecorder.current?.pointee.overdue = overdue
+            return Result { () throws(TransactionReply) in try run(&copy) }
+        }.get()
+    }
+
+    func first(of overdue: OverdueRecords, in range: KeyInterval, of machine: Machine)
+        -> OverdueRecords.Found?
+    {
+        overdue.first(in: range, of: machine.records.storage.tree)
+    }
+
     /// Sets `nextExpiry`, and returns the key of the record that expires next if that is due at `time`.
     @discardableResult
     func updateNextExpiry(

@@ -28,6 +28,7 @@ extension RecordKeyStorage {
         audit.dueKeys = state.admission.deferredExpiries?.overdueTime.flatMap {
             dueKeys(at: $0, in: machine, state)
         }
+        audit.recorder.pointee.overdue = state.overdueForCommands
         state.cache.attemptAudit = audit
         let staged: ApplyContext = context.at(state.stage)
         let replies: [[UInt8]] = try state.whileAuditing(by: audit) {

@@ -24,8 +24,12 @@ extension RecordKeyStorage {
         let original: RecordStorage? = state.isInJudgedBatch ? machine.records.storage : nil
         let step: Int = state.program.step
         do throws(TransactionReply) {
-            let replies: [[UInt8]] = try copy.tryCommands(of: share, at: context.at(state.stage)) {
-                settle($0, in: &$1, at: step, original: original)
+            let staged: ApplyContext = context.at(state.stage)
+            let replies: [[UInt8]] = try refusingOverdueReads(in: &copy, state) {
+                copy throws(TransactionReply) in
+                try copy.tryCommands(of: share, at: staged) {
+                    settle($0, in: &$1, at: step, original: original)
+                }
             }
             return .success(
                 try TransactionResult(replies: replies, keys: keys, at: context) { key in

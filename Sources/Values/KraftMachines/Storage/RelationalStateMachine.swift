@@ -18,10 +18,8 @@ package protocol RelationalStateMachine: AnyObject, KeyedStateMachine, CustomFin
 
     /// Throws if the schema or a step is wrong, or if one of these folders has a schema that this
     /// program doesn't know. It blocks, and changes no folder.
-    ///
-    /// - Returns: Warnings about parts of the schema that will make commands fail.
     @discardableResult
-    static func check(folders: [String]) throws -> [String]
+    static func check(folders: [String]) throws -> SchemaFindings
 
     /// Ends the queries that follow as soon as `isAbandoned` returns true. Nil lets them run on.
     func interruptQueries(when isAbandoned: (@Sendable () -> Bool)?)
@@ -130,4 +128,16 @@ package struct ConfinementFindings: Sendable {
 package protocol DigestibleSnapshot {
     /// Uses the snapshot up. Nil if it can't be read.
     func digest() -> UInt64?
+}
+
+/// What is wrong with a SQL schema that stored groups may have.
+package struct SchemaFindings: Sendable {
+    /// The parts that do harm without an error. No group is created with them.
+    package var faults: [String]
+    /// The parts that make the statements fail which use them.
+    package var warnings: [String]
+
+    package init(faults: [String], warnings: [String]) {
+        (self.faults, self.warnings) = (faults, warnings)
+    }
 }

@@ -10,6 +10,9 @@ package protocol AuditedState: StateMachine {
     /// The first key whose record can't be decoded; nil if none has been set aside.
     var unreadableKey: [UInt8]? { get }
 
+    /// Why no scan may read these keys; nil if one may. See `OverdueRecords`.
+    func refusal(toScan range: KeyInterval, stalledAt time: GroupTime?) -> KraftError?
+
     /// Ascending keys with about this much data between them. Unlike borders, they may lie inside a partition.
     func keys(every byteCount: Int) -> [[UInt8]]
     /// What gives a command its turn at a later attempt; nil unless it has met a lock on other keys.

@@ -27,7 +27,7 @@ final class StepShortcut {
     static func suits(_ state: borrowing KeyedGroupState) -> Bool {
         state.isInJudgedBatch && state.cache.hasDefaultParts == true
             && !state.admission.partitionKey.isDeclared && state.admission.hasAtMostLocks
-            && state.admission.drain.endMilliseconds == nil
+            && state.admission.drain.endMilliseconds == nil && !state.admission.hasFailedExpiries
     }
 
     /// Applies a marked entry to a group that the shortcut `suits`, and appends the reply.

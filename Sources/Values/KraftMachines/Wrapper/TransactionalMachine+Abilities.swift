@@ -55,6 +55,12 @@ extension TransactionalMachine: AuditedState {
         state.admission.deferredAdvance?.refusal ?? state.admission.deferredExpiries?.refusal
     }
 
+    package func refusal(toScan range: KeyInterval, stalledAt time: GroupTime?) -> KraftError? {
+        OverdueRecords(in: state.admission, stalledAt: time)
+            .flatMap { storage.first(of: $0, in: range, of: machine) }
+            .map { KraftError($0.hasFailed ? .badRequest : .unavailable, $0.refusal) }
+    }
+
     package func keys(every byteCount: Int) -> [[UInt8]] {
         machine.borders(in: KeyPart(allOf: .key), every: byteCount)
     }

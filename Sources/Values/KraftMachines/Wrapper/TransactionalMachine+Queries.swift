@@ -17,6 +17,8 @@ extension TransactionalMachine {
         package var closure: ClosureQuery?
         /// The prefixes of the client's token; nil if the query may use all keys.
         package var allowedPrefixes: [[UInt8]]?
+        /// The query's time, if the leader may have been unable to log the expiries up to then.
+        package var stalledTime: GroupTime?
 
         package init(_ query: Machine.Query) { own = query }
     }
@@ -31,6 +33,8 @@ extension TransactionalMachine {
         /// Like `locked`, but the lock was taken while the query waited. It should reserve these keys.
         case overtaken(LogIndex, KeySet)
         case refused(String)
+        /// The query has read a record that was due at `stalledTime`. A later attempt may pass.
+        case stalled(String)
         /// The query has used keys outside `allowedPrefixes`.
         case forbidden
 
@@ -42,8 +46,9 @@ extension TransactionalMachine {
         }
     }
 
-    /// Whether a query may have to wait. If not, `answerUnlocked` will do.
+    /// Whether a query may have to wait. Without this and `hasFailedExpiries`, `answerUnlocked` will do.
     package var isContended: Bool { state.admission.isContended }
+    package var hasFailedExpiries: Bool { state.admission.hasFailedExpiries }
 
     package func answer(_ query: Query) -> Answer { judge(query) { machine.answer(query.own) } }
 
@@ -106,13 +111,21 @@ extension TransactionalMachine {
         }
         // The client port checks a query without a key by all that it can use.
         let prefixes: [[UInt8]]? = key == nil ? nil : query.allowedPrefixes
-        guard rule.owned != nil || mayWait || wantsReport || unreadableKey != nil || prefixes != nil
+        let overdue: OverdueRecords? = OverdueRecords(
+            in: state.admission, stalledAt: query.stalledTime)
+        guard
+            rule.owned != nil || mayWait || wantsReport || unreadableKey != nil || prefixes != nil
+                || overdue != nil
         else { return .own(run()) }
         storage.willAnswerQuery(in: machine, owning: rule.owned)
         var footprint: Footprint?
         let answer: Machine.Answer = (key ?? []).withUnsafeBytes {
             FootprintRecorder.record(
-                besides: key == nil ? nil : $0, under: rule.partitionKey, into: &footprint, run)
+                besides: key == nil ? nil : $0, under: rule.partitionKey, into: &footprint
+            ) {
+                if let overdue { FootprintRecorder.current?.pointee.overdue = overdue }
+                return run()
+            }
         }
         if let footprint {
             // This comes first, because a refusal would name the keys.
@@ -130,7 +143,8 @@ extension TransactionalMachine {
                 return Answer(
                     (admission ?? state.admission).wait(
                         for: keys, after: query.lastLock, behind: due))
-            case .refused(let reason): return .refused(reason)
+            case .refused(let reason):
+                return footprint.overdue?.hasFailed == false ? .stalled(reason) : .refused(reason)
             }
         }
         guard wantsReport, let key else { return .own(answer) }

@@ -34,6 +34,12 @@ extension Format6 {
         static let number = 3
     }
 
+    /// No keyspace is created with a collated key. So the backups need a version that removes the collation.
+    enum Fourth: Version {
+        typealias Balance = Purse
+        static let number = 4
+    }
+
     // MARK: Machines
 
     /// Counts each amount twice from the second version on.
@@ -116,6 +122,17 @@ extension Format6 {
                 )
                 .replacing("plan"),
                 SchemaMigration("capitals", sql: "UPDATE orders SET plan = upper(plan)"),
+                SchemaMigration(
+                    "binary",
+                    sql: """
+                        CREATE TABLE copy (
+                            customer TEXT NOT NULL, cents INTEGER NOT NULL,
+                            plan TEXT NOT NULL DEFAULT 'free', PRIMARY KEY (customer, cents)
+                        ) STRICT;
+                        INSERT INTO copy SELECT customer, cents, plan FROM orders;
+                        DROP TABLE orders;
+                        ALTER TABLE copy RENAME TO orders
+                        """),
             ]
             return Array(all.prefix(V.number))
         }

@@ -57,8 +57,8 @@ enum Format6 {
     }
 
     private static func checkBackups(_ folder: String, _ notes: Notes) async throws {
-        let node = try await Node<Third>.start(1, in: folder + "/restored")[0]
-        let early = try await node.kraft.keyspace("early", .range(borders: [])) { Bank<Third>() }
+        let node = try await Node<Fourth>.start(1, in: folder + "/restored")[0]
+        let early = try await node.kraft.keyspace("early", .range(borders: [])) { Bank<Fourth>() }
         _ = try await node.kraft.restore(early, from: folder + "/first-bank", timeout: timeout)
         try expect(try await early.scan(in: .key("zoe")).records.map(\.value), is: [euros(5)])
 
@@ -117,7 +117,7 @@ enum Format6 {
     }
 
     /// Each record has the third type, and keeps what the second version gave it. Claims end.
-    private static func checkThird(_ node: Node<Third>) async throws {
+    private static func checkThird<V>(_ node: Node<V>) async throws where V.Balance == Purse {
         let records = try await node.bank.all(Purse.self, in: .prefix("saver/"), limit: 1_000)
         try expect(records.map(\.value), is: savers.map { _ in euros(1) })
         let own = try await node.bank.scan(in: .key("ada")).records

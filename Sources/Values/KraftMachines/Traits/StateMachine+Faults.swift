@@ -1,7 +1,7 @@
 extension StateMachine {
-    /// Describes abilities of a program's machine that don't work together; nil if there are none. Released
-    /// programs may have such a machine, so it runs anyway, and opening its group logs this.
-    package static var traitWarning: String? {
+    /// Describes abilities of a program's machine that don't work together; nil if there are none. Such a
+    /// machine creates no group.
+    package static var traitFault: String? {
         // `tendCache` runs on another thread, on a copy that the loop takes. That needs a struct on the loop.
         guard traits.caching != nil else { return nil }
         if traits.kind != .onLoop {
