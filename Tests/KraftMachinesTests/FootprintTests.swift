@@ -145,6 +145,21 @@ private struct OwnBatch: RecordStateMachine {
         #expect(parted.run(.init("a/1", .sum(prefix: "ban/"), .set("a/1", 2))) != .applied)
     }
 
+    @Test func `a split through linked keys frees the group, but their range stays refused`() throws
+    {
+        let call = Seats.Call("a/1", .sum(prefix: "a/"), .set("a/1", 1))
+        let all = KeyPart(allOf: .key)
+        var group = Group(owned: all, format: 8)
+        group.run(call)
+        for border in ["b", "a/5"] {
+            #expect(group.held.linkedKeys != nil)
+            let part = try #require(KeyPart(.key, from: border.keyBytes))
+            group.held.forgetLinks(partedBy: part, of: all)
+            group.owned = all.subtracting(part)
+        }
+        #expect(group.held.linkedKeys == nil && group.run(call).isRefusal(naming: "other groups"))
+    }
+
     @Test func `a query waits for a lock on a key with its tag`() {
         var group = Group(owned: KeyPart(allOf: .hash))
         group.lock("{a}2")
