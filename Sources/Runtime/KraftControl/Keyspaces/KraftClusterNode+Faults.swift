@@ -56,7 +56,9 @@ extension KraftClusterNode {
 extension StateMachine {
     /// Why no keyspace of this machine may be created with this name; nil if one may.
     static func fault(ofKeyspaceName name: String) -> String? {
-        guard traits.builtIn == nil, name.hasPrefix(GroupName.servicePrefix) else { return nil }
+        // A cache has a machine of Kraft's own, and a name of the program's.
+        let isService: Bool = traits.builtIn != nil && !(self is any LockingStateMachine.Type)
+        guard !isService, name.hasPrefix(GroupName.servicePrefix) else { return nil }
         return
             "names that begin with \(GroupName.servicePrefix) are reserved for Kraft's services: "
             + "choose another name"
