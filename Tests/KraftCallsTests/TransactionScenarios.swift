@@ -84,6 +84,55 @@ struct TransactionScenarios {
         }
     }
 
+    @Test func `a session refuses another transaction under a used number, in any group`() throws {
+        try CallStage.run { stage in
+            for accounts in [stage.accounts(on: 1), stage.client] {
+                let session = try await accounts.openSession()
+                // A transaction that isn't sent leaves its number free.
+                let illegal = await stage.error {
+                    try await session.transaction([.init(account: "")], number: 1)
+                }
+                #expect(illegal?.code == .badRequest)
+                try await session.transaction([.init(account: "a")], number: 1)
+                for (account, amount) in [("a", 2), ("z", 1)] {
+                    let error = await stage.error {
+                        try await session.transaction(
+                            [.init(account: account, amount: amount)], number: 1)
+                    }
+                    #expect(error?.commandRefusal == .usedNumber)
+                }
+                try await session.transaction([.init(account: "a")], number: 1)
+            }
+            #expect(try await stage.client.readAll(.total) == [2, 0, 0])
+        }
+    }
+
+    @Test func `a group refuses another transaction under a used number, also after a split`()
+        throws
+    {
+        try CallStage.run { stage in
+            let tag = SessionTag(session: SessionID(7), sequence: 1)
+            let accounts = stage.accounts(on: 1)
+            try await accounts.onLoop.change(
+                .open(tag.session, ttlMilliseconds: 60_000), in: accounts.owner(of: "a"),
+                timeout: .seconds(1))
+            func deposit(_ keys: [String], by caller: LoopKeyspace) async throws -> KraftError? {
+                await caller.perform(
+                    try Transaction(depositingTo: keys), in: tag, timeout: .seconds(5)
+                ).error
+            }
+            #expect(try await deposit(["a", "z"], by: accounts.onLoop) == nil)
+            try await stage.move(stage.keys("a", "b"), from: "accounts.1", to: "accounts.4")
+            for caller in [accounts.onLoop, stage.client.onLoop] {
+                for keys in [["a"], ["a", "y"]] {
+                    #expect(try await deposit(keys, by: caller)?.commandRefusal == .usedNumber)
+                }
+                #expect(try await deposit(["a", "z"], by: caller) == nil)
+            }
+            #expect(try await accounts.readAll(.total).reduce(0, +) == 2)
+        }
+    }
+
     @Test func `a transaction whose number has left the session's window is tried once`() throws {
         try CallStage.run { stage in
             let (accounts, id) = (stage.accounts(on: 1), SessionID(7))

@@ -44,6 +44,9 @@ extension ProcessTests {
                         #expect(again.status == 200)
                         #expect(again.body == first.body)
                     }
+                    let another = try await cluster.increment(
+                        key, session, sequence, to: sequence % 3 + 1, query: "?by=2")
+                    #expect(another.status == 400, "\(another.text)")
                 }
                 for number in 0..<6 {
                     #expect(try await cluster.get("n\(number)", from: 2).text == "2")
