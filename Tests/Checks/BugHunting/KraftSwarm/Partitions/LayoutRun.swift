@@ -79,13 +79,11 @@ private final class LayoutRun: @unchecked Sendable {
             }
             await settle()
             if let next = program.next {
-                scripts.deadlinesMayStray = false
                 if program.beginsWithLinks { await linkKeys() }
                 await whileOperating { await makeCalls(15) }
                 if goesOn { try await rollOut(next) }
             }
             if goesOn { try await joinPartitions() }
-            scripts.deadlinesMayStray = true
             await whileOperating { await makeCalls(program.next == nil ? 40 : 20) }
             await compareRecords()
         }
@@ -117,7 +115,8 @@ private final class LayoutRun: @unchecked Sendable {
         await cluster.takeSnapshots(on: cluster.nodes.filter { _ in random.chance(400) })
         let definitions: [KeyspaceDefinition] = try definitions(of: next)
         cluster.simulation.options.newestFormat = .newest
-        phase = .mixed
+        (phase, scripts.deadlinesMayStray) = (.mixed, false)
+        defer { scripts.deadlinesMayStray = true }
         try await whileOperating(pauseMilliseconds: 1_500) {
             try await cluster.deploy(
                 definitions, random.pick(.oneByOne, .oneByOne, .allAtOnce, .afterCrash)
@@ -199,6 +198,11 @@ private final class LayoutRun: @unchecked Sendable {
         // A command comes after the deadlines that are due.
         await cluster.sleep(for: .milliseconds(100))
         await compare("deadlines", .command(Script(id: 0, key: command.key)))
+        guard let key = reference.overdueKey, goesOn else { return }
+        await compare(
+            "queries", .query(Script(id: 0, key: key, steps: [.read(key)]), .linearizable))
+        await compare(
+            "failed expiries", .command(Script(id: 0, key: key, steps: [.write(key, nil)])))
     }
 
     /// A node whose first version has linked keys would refuse that version at a restart.

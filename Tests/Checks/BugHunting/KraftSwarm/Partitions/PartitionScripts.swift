@@ -5,7 +5,7 @@ import KraftTestKit
 struct PartitionScripts {
     let keys: [String]
     var reference: PartitionedDictionary
-    /// An expiry that is refused could succeed under a later declaration, at a time that nobody knows.
+    /// During a roll-out, nobody knows by which version's rule an expiry is judged.
     var deadlinesMayStray: Bool = true
     private var random: SeededRandom
     private var lastID: Int = 0

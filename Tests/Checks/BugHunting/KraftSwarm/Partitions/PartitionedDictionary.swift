@@ -23,6 +23,8 @@ struct PartitionedDictionary: ScriptStore {
     var isInTransaction: Bool = false
     /// The records of deadlines have no number.
     private(set) var records: [String: Int?] = [:]
+    /// A record whose expiry was refused. It can't be read until it is written.
+    private(set) var overdueKey: String?
     private var scheduled: [Script] = []
     private var ownKey: String = ""
 
@@ -78,7 +80,9 @@ struct PartitionedDictionary: ScriptStore {
         replies += try call.transactionScripts.map { try next.run($0) }
         next.isInTransaction = false
         self = next
-        for script in exchange(&scheduled, with: []) { _ = try? run(.command(script)) }
+        for script in exchange(&scheduled, with: []) {
+            do { _ = try run(.command(script)) } catch { overdueKey = script.key }
+        }
         return replies
     }
 
@@ -90,13 +94,14 @@ struct PartitionedDictionary: ScriptStore {
     // MARK: What scripts do
 
     func value(of key: String) throws -> Int? {
-        guard areTogether(ownKey, key) else { throw Foreign() }
+        guard areTogether(ownKey, key), key != overdueKey else { throw Foreign() }
         return records[key] ?? nil
     }
 
     mutating func set(_ key: String, to value: Int?) throws {
         guard writesOnlyOwnKey ? key == ownKey : areTogether(ownKey, key) else { throw Foreign() }
         records[key] = value.map { $0 }
+        if key == overdueKey { overdueKey = nil }
     }
 
     mutating func schedule(_ script: Script, after _: Int) throws {
