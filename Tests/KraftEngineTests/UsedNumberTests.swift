@@ -16,7 +16,7 @@ struct UsedNumberTests {
     private func replies(_ cluster: Cluster, to tags: [SessionTag], on node: NodeID) -> [UInt64?] {
         let requests: [RequestID] = tags.map {
             cluster.propose(
-                on: node, group: "g", AuditLog.Command(id: UInt64($0.fingerprint)), session: $0)
+                on: node, group: "g", AuditLog.Command(id: $0.sequence), session: $0)
         }
         #expect(cluster.run(atMost: .seconds(5)) { cluster.pendingRequests == 0 })
         let outcomes: [RequestOutcome<UInt64>] = requests.map { cluster.outcome(of: $0) }
@@ -31,7 +31,7 @@ struct UsedNumberTests {
             $0.snapshots.graceEntries = 0
         }
         let leader: NodeID = cluster.elect()
-        // Equal commands with consecutive numbers would be a run, if they had no fingerprints.
+        // Consecutive numbers with equal fingerprints must not be taken for a run that has none.
         let tags: [SessionTag] = [tag(0, 7), tag(1, 7), tag(2, 7), tag(2, 8), tag(2, 7), tag(2, 0)]
         let expected: [UInt64?] = [1, 2, 3, nil, 3, 3]
         #expect(replies(cluster, to: tags, on: leader) == expected)
