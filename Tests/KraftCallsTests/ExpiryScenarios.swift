@@ -52,14 +52,14 @@ import Testing
 
     @Test func `no read on a full disk sees a record that is due`() throws {
         try Tickets.run(plan: Tickets.calm) { cluster, tickets in
-            _ = try await tickets.on(1).propose(.init(key: "a", seconds: 20))
+            _ = try await tickets.on(1).propose(.init(key: "a", seconds: 6))
             _ = try await tickets.on(1).propose(.init(key: "b"))
             for node in cluster.nodes {
                 cluster.simulation.putForeignData(on: node, leaving: 0)
-                cluster.simulation.fillDisk(node, for: .seconds(200), refusesWrites: true)
+                cluster.simulation.fillDisk(node, for: .seconds(13), refusesWrites: true)
             }
             _ = try? await tickets.on(1).propose(.init(key: "c"), timeout: .seconds(1))
-            await cluster.sleep(for: .seconds(25))
+            await cluster.sleep(for: .seconds(6))
             for caller in cluster.nodes.map(tickets.on) {
                 #expect(try await caller.read("b") == 1)
                 await Self.expectRefusal(of: "a", .unavailable) {
@@ -67,7 +67,7 @@ import Testing
                 }
             }
             for node in cluster.nodes { cluster.simulation.putForeignData(on: node, leaving: nil) }
-            await cluster.sleep(for: .seconds(200))
+            await cluster.sleep(for: .seconds(8))
             #expect(try await tickets.on(1).read("a") == 0)
         }
     }

@@ -20,6 +20,17 @@ private struct Varied: SQLiteModel {
     func answer(_ key: String, in db: Database) throws -> Int { 0 }
 }
 
+/// Its keys may be in several groups.
+private struct Collated: SQLiteModel {
+    static let schema =
+        "CREATE TABLE u (k TEXT COLLATE NOCASE, PRIMARY KEY (k COLLATE BINARY)) STRICT"
+    static let keyColumns = ["u": "k"]
+
+    static func key(of key: String) -> String { key }
+    func apply(_ key: String, at context: ApplyContext, in db: Database) throws -> Int { 0 }
+    func answer(_ key: String, in db: Database) throws -> Int { 0 }
+}
+
 private func table(_ columns: String) -> String {
     "CREATE TABLE u (k TEXT PRIMARY KEY, \(columns)) STRICT"
 }
@@ -96,10 +107,6 @@ struct ModelCheckTests {
     }
 
     @Test(arguments: [
-        (
-            "CREATE TABLE u (k TEXT COLLATE NOCASE, PRIMARY KEY (k COLLATE BINARY)) STRICT",
-            "u.k has the collation NOCASE"
-        ),
         (trigger("UPDATE OF v, typo", "SELECT 1"), "t.typo"),
         (table("n INT, FOREIGN KEY (k, n) REFERENCES t ON UPDATE SET NULL"), "ON UPDATE SET NULL"),
         (
@@ -163,6 +170,12 @@ struct ModelCheckTests {
         #expect(try SQLiteMachine<Shelves>.schemaWarnings() == [])
         #expect(try SQLiteMachine<Console>.schemaWarnings().count == 1)
         try SQLiteMachine<Console>.checkSchema()
+    }
+
+    @Test func `a collated key is a fault, unless all keys stay in one group`() throws {
+        let faults: [String] = try SQLiteMachine<Collated>.check(folders: []).faults
+        #expect(faults.count == 1 && faults[0].contains("u.k has the collation NOCASE"))
+        #expect(try warnings(Collated.schema) == [])
     }
 
     @Test func `no command adds a row under a key beyond the limits`() {
