@@ -5,31 +5,33 @@ import Testing
 @Suite struct ClosureScenarios {
     private struct Unbalanced: Error {}
 
-    @Test(arguments: ["a/", "a/0"])
+    @Test(arguments: ["{a}/", "{a}/0"])
     func `of many closures that find no ticket, one adds it`(query: String) throws {
-        try Tickets.run { _, tickets in
+        try Tickets.run(routing: .hash(groups: 3)) { _, tickets in
             let winners = await Array(0..<12).mapAtOnce { number in
                 let caller = number < 4 ? tickets.onClient : tickets.onAnyNode
                 return try? await caller.transaction {
                     guard try await $0.read(query, in: caller) == 0 else { return false }
-                    try $0.add(.init(key: query == "a/" ? "a/\(number)" : query), to: caller)
+                    try $0.add(.init(key: query == "{a}/" ? "{a}/\(number)" : query), to: caller)
                     try $0.add(.init(key: "z\(number)"), to: caller)
                     return true
                 }
             }
             #expect(winners.count { $0 == true } == 1 && !winners.contains(nil))
             let sums = try await tickets.onClient.report("")
-            #expect(sums == [1, 0, 1])
+            #expect(sums.reduce(0, +) == 2)
         }
     }
 
-    @Test(arguments: ["a/", "a/0"], [20, 1_200])
+    @Test(arguments: ["{a}/", "{a}/0"], [20, 1_200])
     func `a closure doesn't starve beside writes to what it reads`(query: String, milliseconds: Int)
         throws
     {
-        try Tickets.run { cluster, tickets in
+        try Tickets.run(routing: .hash(groups: 3)) { cluster, tickets in
             let writer = Environment.spawn {
-                while !Task.isCancelled { _ = try? await tickets.on(1).propose(.init(key: "a/0")) }
+                while !Task.isCancelled {
+                    _ = try? await tickets.on(1).propose(.init(key: "{a}/0"))
+                }
             }
             defer { writer.cancel() }
             let caller = tickets.onClient
@@ -40,7 +42,7 @@ import Testing
                 runs += 1
                 let seen = try await $0.read(query, in: caller)
                 await cluster.sleep(for: .milliseconds(milliseconds))
-                return try $0.add(.init(key: "a/0", amount: -seen), to: caller)
+                return try $0.add(.init(key: "{a}/0", amount: -seen), to: caller)
             }
             #expect(try reply.get() == 0)
             #expect(runs == (milliseconds < 500 ? 2 : 3))

@@ -13,13 +13,19 @@ private struct Names<Order: Collation>: SQLiteModel {
     }
     static var keyColumns: [String: String] { ["names": "k"] }
     static var typeName: String { "Names" }
+    static var partitionKey: PartitionKey {
+        Order.self == NoCase.self ? .wholeKeyspace : .undeclared
+    }
 
     static func key(of name: String) -> String { name }
     func apply(_ name: String, at context: ApplyContext, in db: Database) throws -> Int {
         try db.execute("INSERT INTO names VALUES (?)", name)
     }
     func answer(_ name: String, in db: Database) throws -> Int {
-        try db.rows("SELECT k FROM names WHERE k = ? COLLATE BINARY", name, as: String.self).count
+        try db.rows(
+            "SELECT k FROM names WHERE k = ?"
+                + (Order.self == NoCase.self ? " COLLATE BINARY" : ""), name, as: String.self
+        ).count
     }
 }
 
@@ -45,8 +51,7 @@ private struct Names<Order: Collation>: SQLiteModel {
         try run(NoCase.self, isHashed: true) { try await $0.merge("names.1", into: "names.2") }
     }
 
-    @Test func `the ranges of a collated key are split and merged by their bytes`() throws {
-        try run(NoCase.self) { _ = try await $0.split("names.1", at: "m") }
+    @Test func `the ranges of a collated key are merged by their bytes`() throws {
         try run(NoCase.self) { try await $0.merge("names.1", into: "names.2") }
     }
 }

@@ -63,13 +63,13 @@ struct Tickets: ExpiringStateMachine {
         "1 nodes=3 faults=none network=calm disk=calm clock=calm turns=calm limits=plain timing=plain"
 
     static func run(
-        plan: String = "1 nodes=3",
+        plan: String = "1 nodes=3", routing: KeyspaceRouting = .range(borders: ["h", "p"]),
         _ test:
             @escaping @Sendable (SimulatedCluster, SimulatedKeyspace<Tickets>) async throws -> Void
     ) throws {
         try SimulatedCluster.run(plan: plan) { cluster in
             try await test(
-                cluster, cluster.keyspace("tickets", .range(borders: ["h", "p"])) { Tickets() })
+                cluster, cluster.keyspace("tickets", routing) { Tickets() })
         }
     }
 }

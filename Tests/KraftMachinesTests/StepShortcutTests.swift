@@ -124,14 +124,16 @@ private struct Traffic {
 extension TransactionalMachine where Machine: RecordStateMachine {
     /// Returns the reply to each entry, and appends to the feed and the count of writes.
     fileprivate mutating func replies(
-        to entries: some Collection<CommittedBatch.Entry>, _ log: ChangeLog, _ writeCount: inout Int
+        to entries: some Collection<CommittedBatch.Entry>, _ log: ChangeLog,
+        _ writeCount: inout Int,
+        at level: AuditLevel = .current
     ) -> [[UInt8]] {
         var replies = ReplyBuffer()
         Array(entries).withUnsafeBufferPointer {
             apply(
                 CommittedBatch($0), after: nil,
                 auditing: KeyOwnership(
-                    part: KeyPart(allOf: .key), isEnforced: true, auditLevel: .current),
+                    part: KeyPart(allOf: .key), isEnforced: true, auditLevel: level),
                 replies: &replies, noting: log)
         }
         writeCount += replies.extraWriteCount
@@ -144,8 +146,10 @@ extension TransactionalMachine where Machine: RecordStateMachine {
 @Suite struct StepShortcutTests {
     @Test(arguments: 0..<12 as Range<UInt64>)
     func `a batch does what its entries do one by one, by splitting`(seed: UInt64) {
-        compare(Int.self, seed: seed)
-        compare(Lossy.self, seed: seed)
+        // Only in old entries may the commands use their other keys.
+        let level: AuditLevel = seed < 6 ? .partitions : .current
+        compare(Int.self, seed: seed, at: level)
+        compare(Lossy.self, seed: seed, at: level)
     }
 
     @Test func `an object that grows in place counts against the limit of a transaction`() {
@@ -181,7 +185,7 @@ extension TransactionalMachine where Machine: RecordStateMachine {
         #expect(usualCount > 300)
     }
 
-    private func compare<Value: Tally>(_: Value.Type, seed: UInt64) {
+    private func compare<Value: Tally>(_: Value.Type, seed: UInt64, at level: AuditLevel) {
         var fast = TransactionalMachine(Tallies<Value>())
         if seed.isMultiple(of: 3) {
             fast.storage.migrate(to: 1, at: .zero, in: &fast.machine, &fast.state)
@@ -205,15 +209,17 @@ extension TransactionalMachine where Machine: RecordStateMachine {
             defer { for entry in entries { entry.bytes.deallocate() } }
             let expected = entries.flatMap {
                 slow.state.cache.hasDefaultBatch = false
-                return slow.replies(to: [$0], slowLog, &slowCount)
+                return slow.replies(to: [$0], slowLog, &slowCount, at: level)
             }
-            let replies = fast.replies(to: entries, fastLog, &fastCount)
+            let replies = fast.replies(to: entries, fastLog, &fastCount, at: level)
+            // These hints aren't replicated. Without locks, a batch keeps that of a command which it refuses.
+            let hints = [fast, slow].map { $0.state.admission.blockedCommands.map(\.id) }
             let isSame =
                 replies == expected && fast.packed() == slow.packed() && fastCount == slowCount
                 && fastLog.bytes.elementsEqual(slowLog.bytes)
                 && fast.nextDeadline == slow.nextDeadline
-                && fast.state.admission.blockedCommands.map(\.id)
-                    == slow.state.admission.blockedCommands.map(\.id)
+                && (level == .current
+                    ? hints[1].allSatisfy(hints[0].contains) : hints[0] == hints[1])
             guard isSame else {
                 Issue.record("the two ways differ in round \(round) with \(Value.self)")
                 return

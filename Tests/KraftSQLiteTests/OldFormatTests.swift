@@ -11,7 +11,9 @@ import Testing
             migrations: [SchemaMigration("s", sql: step)])
         return try Scripted.$chosen.withValue(schema) {
             let machine = SQLiteMachine(owning: KeyPart(allOf: .key), at: level)
-            _ = try machine.execute(["a", "INSERT INTO t VALUES ('a', 1), ('b', 1)"])
+            for key in ["a", "b"] {
+                _ = try machine.execute([key, "INSERT INTO t VALUES ('\(key)', 1)"])
+            }
             return machine.migrate(to: 1, sparing: []).failure
         }
     }
