@@ -1,11 +1,11 @@
 import ArgumentParser
 import KraftHarness
 
-/// Measures closures, reports and deadlines, each beside the same load without them.
+/// Measures closures, reports, `readAll` and deadlines, each beside the same load without them.
 struct DecisionsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "decisions",
-        abstract: "Measures what closures, reports and records with deadlines cost.")
+        abstract: "Measures what closures, reports, readAll and records with deadlines cost.")
 
     @Option(help: "Records among which writes are measured. Transfers use a tenth.") var records:
         Int = 1_000_000
@@ -26,6 +26,7 @@ struct DecisionsCommand: AsyncParsableCommand {
                 .init(
                     name: "transfers a second, one report a second", unit: .count, target: "≥ 0.8"),
                 .init(name: "CPU of a write, deadlines", unit: .microseconds, target: "≤ 1.3"),
+                .init(name: "transfers a second, ten readAll a second", unit: .count),
             ], machine: Machine(folder: folder))
         let cluster: BenchCluster = try await BenchCluster.start(in: folder, remains)
         for (count, expires) in [(records / 10, false), (records, false), (records, true)] {
@@ -38,7 +39,7 @@ struct DecisionsCommand: AsyncParsableCommand {
             -> RoutedRun.Result
         {
             for call in calls {
-                let tasks: Int = call == .write ? 768 : call == .report ? 1 : 96
+                let tasks: Int = call == .write ? 768 : call == .report || call == .readAll ? 1 : 96
                 _ = try await cluster.ask {
                     .beginWallets(
                         .init(
@@ -52,7 +53,7 @@ struct DecisionsCommand: AsyncParsableCommand {
             report.note(meter)
             for tally in try await cluster.drain() where tally.refusedCount + tally.staleCount > 0 {
                 report.check.problems.append(
-                    "\(tally.refusedCount) calls have failed, and \(tally.staleCount) reports are wrong"
+                    "\(tally.refusedCount) calls have failed, and \(tally.staleCount) totals are wrong"
                 )
             }
             return RoutedRun.Result(meter)
@@ -60,12 +61,13 @@ struct DecisionsCommand: AsyncParsableCommand {
         for _ in 0..<series.runs {
             let results: [RoutedRun.Result] = try await [
                 run(.closure), run(.transfer), run(.transfer, .report), run(.write),
-                run(.write, expires: true),
+                run(.write, expires: true), run(.transfer, .readAll),
             ]
             report.rows[0].add(results[1].writesPerSecond, results[0].writesPerSecond)
             report.rows[1].add(results[1].writesPerSecond, results[2].writesPerSecond)
             report.rows[2].add(
                 results[3].cpuMicrosecondsPerWrite, results[4].cpuMicrosecondsPerWrite)
+            report.rows[3].add(results[1].writesPerSecond, results[5].writesPerSecond)
         }
         return report
     }

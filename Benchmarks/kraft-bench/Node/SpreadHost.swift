@@ -61,7 +61,7 @@ struct SpreadHost: Sendable {
         let keyspace: Keyspace<State> = try await kraft.keyspace(
             "spread", .hash(groups: load.groupCount)
         ) { empty }
-        _ = try await keyspace.readAll("", timeout: .seconds(30))
+        _ = try await keyspace.readEachGroup("", timeout: .seconds(30))
         return keyspace
     }
 }

@@ -2,7 +2,7 @@ import KraftMultiRaft
 
 /// A load of `kraft-bench decisions`.
 struct WalletLoad: Codable, Sendable {
-    enum Call: Codable, Sendable { case transfer, closure, report, write }
+    enum Call: Codable, Sendable { case transfer, closure, report, readAll, write }
 
     var call: Call
     var walletCount: Int
@@ -91,6 +91,11 @@ struct WalletHost: Sendable {
         case .report:
             let next: ContinuousClock.Instant = .now + .seconds(1)
             if try await wallets.report(nil).reduce(0, +) != 0 { tally.staleCount += 1 }
+            try await Task.sleep(until: next)
+            return 0
+        case .readAll:
+            let next: ContinuousClock.Instant = .now + .milliseconds(100)
+            if try await wallets.readAll(nil).reduce(0, +) != 0 { tally.staleCount += 1 }
             try await Task.sleep(until: next)
             return 0
         }
