@@ -178,7 +178,7 @@ private struct Scripts: RecordStateMachine {
             ["acme/1", "acme/1", "acme/2"], ["initech/1", "initech/1", "initech/2"])
         #expect(group.middle(of: all) == nil)
         _ = group.run(entries: [], owning: all, noting: ChangeLog(), format: 9)
-        #expect(group.middle(of: all) != nil && group.packed() == group.machine.packed())
+        #expect(group.middle(of: all) != nil && group.linkedKeys == nil)
     }
 
     @Test func `a cleanup and keys with one tag link nothing, but different hashes do`() {

@@ -217,9 +217,8 @@ private struct Group {
             _ = group.held.answerUnlocked(key, on: key.keyBytes, at: .zero, &isAllowed) {
                 query.owned
             }
-            #expect(
-                isAllowed == isWhole && "\(group.held.answer(query))".contains("isolate") != isWhole
-            )
+            // The short way leaves it to the long one.
+            #expect(!isAllowed && "\(group.held.answer(query))".contains("isolate") != isWhole)
         }
         #expect(try group.prepare(.init("b/1", .set("b/2", 1))) == [])
         #expect(try group.prepare(.init("b/1", .set("b/1", 2))) == ["b/1"])

@@ -187,8 +187,8 @@ extension SQLGroup {
         let group: ShopGroup = .filled()
         group.prepare(1, buy)
         group.migrate()
-        var local = ShopGroup.Machine.Query(["b", "SELECT v FROM t WHERE k = 'a'"])
-        local.lastLock = .zero
+        var local = ShopGroup.Machine.Query(["{a}", "SELECT v FROM t WHERE k = 'a'"])
+        (local.lastLock, local.owned) = (.zero, KeyPart(allOf: .hash))
         #expect("\(group.state.answer(local))".contains("until its migration is done"))
         #expect(group.run("b", local.own[1]) == "locked")
         group.finish(1, "a")

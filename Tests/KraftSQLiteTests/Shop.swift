@@ -168,7 +168,7 @@ final class SQLGroup<Model: ShopModel> {
     private func answer(_ call: [String], owning owned: KeyPart?) -> String {
         var query = Machine.Query(call)
         query.owned = owned
-        return switch state.answer(query) {
+        return switch state.answer(query, at: .zero) {
         case .own(let answer), .reported(let answer, _):
             (try? answer.get()) ?? "\(answer)"
         case .locked, .overtaken: "locked"

@@ -23,8 +23,12 @@ struct StaleIndexSafetyTests {
             Schema(script: script, keyColumns: ["t": "k"]), operation: body)
     }
 
+    /// Unlike `execute`, this gives a machine outside a keyspace no triggers, which would prevent the duplicates.
     private func insert(_ values: String, into machine: Machine) throws {
-        _ = try machine.execute(["a", "INSERT INTO t (k, n, v) VALUES \(values)"])
+        _ = try machine.outcome(
+            of: ["a", "INSERT INTO t (k, n, v) VALUES \(values)"], at: ApplyContext(index: 1),
+            confinedTo: machine.enforcedPart, audit: machine.audit
+        ).get()
     }
 
     /// Changes the first letter of a text in the first page of a table or index.
