@@ -12,7 +12,7 @@ extension KeyspaceOpening {
         let name: String = origin.table.name
         guard await adapter.inspect({ $0.format < .wholeCalls }) == true else { return false }
         let isHeld: Bool =
-            traits.isBoundByPositions ? await kraft.holdsGroups(of: origin.table) : false
+            traits.partitionKey.isDeclared ? false : await kraft.holdsGroups(of: origin.table)
         try? await adapter.change { engine, _ in
             if isHeld { engine.holdFormat(for: name) } else { engine.releaseFormat(for: name) }
         }
