@@ -95,6 +95,27 @@ extension ProcessTests {
             }
         }
 
+        @Test func `a session tells a repeated transaction with a job from another one`()
+            async throws
+        {
+            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                let session = try #require(
+                    try await cluster.send(.post, "/v1/sessions", to: 1)["session"])
+                for (payload, status) in [
+                    (#"{"a":1,"b":2}"#, 200), (#"{"b":2,"a":1}"#, 200), (#"{"a":2,"b":1}"#, 400),
+                ] {
+                    let body: String =
+                        #"{"writes":[{"increment":{"key":"n"}},"#
+                        + #"{"enqueue":{"queue":"q","payload":\#(payload)}}]}"#
+                    let answer = try await cluster.send(
+                        .post, "/v1/txn", to: 1, body: Array(body.utf8),
+                        headers: [("Kraft-Session", session), ("Kraft-Sequence", "1")])
+                    #expect(answer.status == status, "\(answer.text)")
+                }
+                #expect(try await cluster.get("n", from: 1).text == "1")
+            }
+        }
+
         @Test func `bad transactions are refused by name`() async throws {
             try await TestCluster.with(nodes: 1, groups: 1) { cluster in
                 let cases = [

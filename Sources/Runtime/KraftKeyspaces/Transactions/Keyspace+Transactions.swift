@@ -179,7 +179,8 @@ public struct SpanningTransaction: Sendable {
     ///
     /// - Parameter first: A transaction on the keyspace that was passed to `init(beside:)`.
     /// - Parameter session: If set, the session must be open in that keyspace, and `first` must
-    ///   have a key.
+    ///   have a key. Only `first` is compared with an earlier transaction of that number, because a
+    ///   service may draw new commands and keys for each submission.
     /// - Parameter timeout: The time for all attempts together.
     /// - Returns: The outcome. Its replies and step indexes count the steps of `first` before the
     ///   commands.
@@ -189,7 +190,7 @@ public struct SpanningTransaction: Sendable {
         do throws(KraftError) {
             try await PlainCall.write.admit(mayBeRepeated: session != nil)
             return try await outcome(
-                of: encoded(after: first), covered(session, after: first), isRepeated: false,
+                of: encoded(after: first), session?.covering(first), isRepeated: false,
                 timeout)
         } catch {
             return .failed(error)
@@ -205,17 +206,9 @@ public struct SpanningTransaction: Sendable {
         guard !keyspaces.isEmpty, hasOneOwner,
             let transaction = try? encoded(after: first)
         else { return false }
-        makeRun(transaction, covered(session, after: first), isRepeated: false)
+        makeRun(transaction, session?.covering(first), isRepeated: false)
             .start(timeout: timeout, keepsRetrying: true, under: nil, then: then)
         return true
-    }
-
-    /// Adds `first` and the commands' keys to a tag's fingerprint. The commands themselves don't
-    /// count, because a service may draw an id for each submission.
-    private func covered(_ session: SessionTag?, after first: Transaction) -> SessionTag? {
-        session?.covering(first).covering { hash in
-            for command in commands { hash.add(bytes: command.key) }
-        }
     }
 
     private var hasOneOwner: Bool {

@@ -147,7 +147,10 @@ struct TransactionBody {
     /// Adds what `transaction` lacks to a tag's fingerprint.
     private func covered(_ session: SessionTag?) -> SessionTag? {
         session?.covering { hash in
-            for check in lockChecks { hash.add(number: check.token) }
+            for check in lockChecks {
+                hash.add(bytes: Array(check.name.utf8))
+                hash.add(number: check.token)
+            }
             for (_, writes) in foreignWrites {
                 for (_, write) in writes { hash.add(content: Array(write.text.utf8)) }
             }
