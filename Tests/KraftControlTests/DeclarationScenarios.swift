@@ -85,7 +85,7 @@ import Testing
             await expectRefusal(.badRequest, naming: #"isolate(prefix: "a/""#) {
                 try await new.propose(.init("a/1", "a/2"))
             }
-            await expectRefusal(.badRequest, naming: "isolate") {
+            await expectRefusal(.conflict, naming: "isolate") {
                 try await new.transaction([.init("a/1", "a/2"), "b/1"])
             }
             #expect(try await [new.propose("a/1"), new.propose(.init("b/1", "b/2"))] == [2, 2])

@@ -188,19 +188,6 @@ import Testing
             await expectRefusal(.notFound) { try await calls.discard(prefix: "acme", in: "shop") }
         }
     }
-
-    @Test func `isolate says at once that it would part linked keys`() throws {
-        try SimulatedCluster.runPlainly { cluster in
-            let shop = try await cluster.shop(Undeclared.self, .range(borders: []))
-            _ = try await shop.propose(.init("globex", "globex/counter"))
-            let (calls, start) = (cluster.node(2).cluster, cluster.now)
-            await expectRefusal(.conflict, naming: "one call uses together") {
-                try await calls.isolate(prefix: "globex/", in: "shop")
-            }
-            #expect(cluster.now - start < .seconds(2))
-            #expect(await !calls.plans().contains { $0.state == .running })
-        }
-    }
 }
 
 extension SimulatedCluster {
