@@ -207,14 +207,15 @@ class RollOut:
         def expect_refusal(node: int) -> None:
             wait_until(f"node {node} refuses the undeclared program", lambda: is_refused(node))
 
-        self.cluster.program = str(self.undeclared)
-        self.cluster.start(*nodes)
-        with ThreadPoolExecutor(len(nodes)) as pool:
+        # A new tenant would wait for these nodes to open it.
+        with self.loads.tenants_lock, ThreadPoolExecutor(len(nodes)) as pool:
+            self.cluster.program = str(self.undeclared)
+            self.cluster.start(*nodes)
             list(pool.map(expect_refusal, nodes))
-        # Only if all nodes run the new version could one mark its folder.
-        if nodes == NODES:
-            time.sleep(MARKING_SECONDS)
-        self.cluster.kill(*nodes)
+            # Only if all nodes run the new version could one mark its folder.
+            if nodes == NODES:
+                time.sleep(MARKING_SECONDS)
+            self.cluster.kill(*nodes)
         self.start(self.old, *nodes)
 
     def forget_the_upgrade_step(self) -> None:
