@@ -104,6 +104,8 @@ extension Format6 {
 
     struct Orders<V: Version>: SQLiteModel {
         static var typeName: String { "Orders" }
+        /// The writer declared none. Under the collation, a query for one customer may read any row.
+        static var partitionKey: PartitionKey { .wholeKeyspace }
         static var schema: String {
             """
             CREATE TABLE orders (

@@ -33,11 +33,18 @@ extension Format6 {
             server = try await RunningServer(kraft, [keyValueService, queueService, vectorService])
         }
 
-        /// Returns when all groups have taken this version's steps.
+        /// Returns when all groups have taken this version's steps, and `orders` has one group.
         static func start(_ count: UInt32, in folder: String) async throws -> [Node] {
             let nodes = try await startNodes(count, in: folder).each { try await Node($0) }
             for name in ["tally", "bank", "orders"] {
                 try await nodes[0].kraft.cluster.schemaPlan(of: name).wait(timeout: timeout)
+            }
+            try await eventually {
+                let groups: [String] = nodes[0].orders.groups.map(\.group.string)
+                guard groups.count > 1 else { return true }
+                try await nodes[0].kraft.cluster.merge(groups[1], into: groups[0])
+                    .wait(timeout: timeout)
+                return false
             }
             return nodes
         }

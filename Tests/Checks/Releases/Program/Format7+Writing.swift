@@ -78,7 +78,10 @@ extension Format7 {
 
         let never = Int(millennium.components.seconds) * 1_000
         _ = try await shop.propose(.hold("acme/never \(half)", milliseconds: never, .refund))
-        _ = try await shop.propose(.hold("acme/stuck \(half)", milliseconds: 1, .failure))
+        // From then on, the sum of the prefix is refused.
+        for number in 0..<2 where half == 1 {
+            _ = try await shop.propose(.hold("acme/stuck \(number)", milliseconds: 1, .failure))
+        }
         _ = try await shop.propose(.hold("acme/brief", milliseconds: 1, .renewal))
         try await eventually { try await shop.read(.count("acme/brief")) == 0 }
 

@@ -98,10 +98,14 @@ enum Format7 {
         try await node.shop.has(
             [
                 "ada": 0, "zoe": 10, "sum 0": 100, "sum 1": 101, "acme/seats": 96, "acme/soon": 0,
-                "acme/never 0": 1, "acme/never 1": 1, "acme/stuck 0": 1, "acme/stuck 1": 1,
-                "acme/brief": 0, "acme/brief-renewals": 2, "busy/a": 40, "busy/b": 40,
-                "with busy/a": 40, "with busy/b": 40,
+                "acme/never 0": 1, "acme/never 1": 1, "acme/brief": 0, "acme/brief-renewals": 2,
+                "busy/a": 40, "busy/b": 40, "with busy/a": 40, "with busy/b": 40,
             ], consistency)
+        // The holds that fail to expire are still there, so reading them is refused.
+        for key in ["acme/stuck 0", "acme/stuck 1"] where consistency == .linearizable {
+            let error = try await thrown { try await node.shop.read(.count(key)) }
+            try expect(error.code == .badRequest && error.message.contains(key))
+        }
         try await node.tenants.has(["back/new": 1, "kept/a": 1, "other": 1], consistency)
         try expect(try await node.tenants.readAll(.total, consistency).reduce(0, +), is: 3)
 
