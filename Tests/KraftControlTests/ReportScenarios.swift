@@ -30,7 +30,8 @@ private struct Sums: RecordStateMachine {
         plan: String = "1 nodes=3", format: FormatVersion = .newest,
         _ test: @escaping @Sendable (SimulatedCluster, SimulatedKeyspace<Sums>) async throws -> Void
     ) throws {
-        try SimulatedCluster.run(plan: plan, configure: { $0.newestFormat = format }) { cluster in
+        let configure = { (options: inout SimulationOptions) in options.newestFormat = format }
+        try SimulatedCluster.run(plan: plan, configure: configure) { cluster in
             try await test(
                 cluster, cluster.keyspace("numbers", .range(borders: ["h", "p"])) { Sums() })
         }
