@@ -53,6 +53,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     var findings = ConfinementFindings()
     /// See `interruptQueries`.
     var isQueryAbandoned: (@Sendable () -> Bool)?
+    /// They count for one query, because the short way of a later one doesn't set them.
     package var queriedKeys: KeyPart?
     package var scratchFolder: String?
     /// Set by `execute`. A machine without a keyspace otherwise binds its commands only to a declared partition.
@@ -245,13 +246,13 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// Answers one query as `Keyspace.read` would, for tests of a model without a cluster.
     /// A query with a key is refused unless its SQL is bound to that key's partition.
     public func answer(_ query: Query) -> Answer {
-        answer(query, in: FootprintRecorder.current == nil ? keysWithoutGroup : queriedKeys)
+        answer(query, in: FootprintRecorder.current == nil ? keysWithoutGroup : queriedKeys.take())
     }
 
     /// Answers a query for a node. `readAll`, a report and a read of a `Group` see the whole group,
     /// even if their query has a key.
     public func answer(_ query: Query, at now: GroupTime) -> Answer {
-        answer(query, in: FootprintRecorder.current == nil ? nil : queriedKeys)
+        answer(query, in: FootprintRecorder.current == nil ? nil : queriedKeys.take())
     }
 
     /// - Parameter owned: The group's keys; nil if the query sees them all.
