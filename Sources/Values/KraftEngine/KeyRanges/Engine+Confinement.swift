@@ -125,8 +125,14 @@ extension Group {
     var auditLevel: AuditLevel { cold.state?.pointee.rules.auditLevel ?? .off }
 
     fileprivate var auditedKeys: KeyOwnership? {
-        auditLevel != .off
-            ? ownership(of: knownKeys ?? KeyPart(allOf: .key), isEnforced: true) : nil
+        guard auditLevel != .off else { return nil }
+        var keys: KeyOwnership = ownership(of: knownKeys ?? KeyPart(allOf: .key), isEnforced: true)
+        // A keyspace's groups track their keys before any call. Any other group has all keys, so
+        // its commands needn't keep to their positions.
+        if knownKeys == nil, !keys.partitionKey.isDeclared {
+            keys.auditLevel = min(auditLevel, .partitions)
+        }
+        return keys
     }
 
     fileprivate var ownership: KeyOwnership? {
