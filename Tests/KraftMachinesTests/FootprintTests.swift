@@ -157,7 +157,8 @@ private struct OwnBatch: RecordStateMachine {
             group.held.forgetLinks(partedBy: part, of: all)
             group.owned = all.subtracting(part)
         }
-        #expect(group.held.linkedKeys == nil && group.run(call).isRefusal(naming: "other groups"))
+        let next = Seats.Call("a/1", .sum(prefix: "a/"), .set("a/1", 2))
+        #expect(group.held.linkedKeys == nil && group.run(next).isRefusal(naming: "other groups"))
     }
 
     @Test func `a query waits for a lock on a key with its tag`() {

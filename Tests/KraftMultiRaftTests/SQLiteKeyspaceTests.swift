@@ -4,10 +4,11 @@ import Logging
 import Synchronization
 import Testing
 
-/// Adds to the row of a name, and also to the row "total", which breaks the rule that a command keeps to its key.
+/// Adds to the row of a name, and also to the row "total".
 private struct Sums: SQLiteModel {
     static let schema = "CREATE TABLE sums (name TEXT PRIMARY KEY, amount INTEGER) WITHOUT ROWID"
     static let keyColumns = ["sums": "name"]
+    static let partitionKey = PartitionKey.wholeKeyspace
 
     struct Addition: Codable, BinaryCodable {
         var name: String
@@ -68,15 +69,15 @@ struct SQLiteKeyspaceTests {
             let kraft = try await cluster.start(1)
             let sums = try await open(kraft)
             #expect(try await amounts(in: sums) == [0, 0, 0])
-            #expect(try await sums.propose(.init(name: "sam", amount: 5)) == 5)
             let error = await #expect(throws: KraftError.self) {
                 try await sums.propose(.init(name: "ada", amount: 100))
             }
             #expect(error?.code == .badRequest)
             #expect(error?.message.contains(#"table "sums""#) == true)
-            #expect(try await amounts(in: sums) == [0, 5, 5])
+            #expect(try await amounts(in: sums) == [0, 0, 0])
 
             try await kraft.merge("sums.2", into: "sums.1").finished()
+            #expect(try await sums.propose(.init(name: "sam", amount: 5)) == 5)
             #expect(try await sums.propose(.init(name: "ada", amount: 1)) == 6)
             await cluster.stop(1)
             let reopened = try await open(cluster.start(1))
@@ -104,7 +105,7 @@ struct SQLiteKeyspaceTests {
                 for (row, result) in zip(rows, results) {
                     let refusal = #expect(throws: KraftError.self) { try result.get() }
                     let message = refusal?.message ?? ""
-                    #expect(message.contains(#"with the key "\#(row)""#), "\(message)")
+                    #expect(message.contains(#"writes the key "\#(row)""#), "\(message)")
                 }
             }
         }

@@ -150,7 +150,8 @@ private struct Stock<Version: Release>: SQLiteModel {
                     .init(item: "saw", step: 1), .init(item: "axe", step: 1, row: "bar"),
                 ])
             }
-            #expect(stray?.code == .badRequest)
+            #expect(stray?.code == .conflict)
+            #expect(stray?.message.contains(#"writes the key "bar""#) == true)
             for item in ["saw", "bar"] { #expect(try await stock.read(item).get() == 0) }
         }
     }

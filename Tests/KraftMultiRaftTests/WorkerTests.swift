@@ -19,6 +19,7 @@ private struct Sums: RecordStateMachine, CachingStateMachine {
     let bench: Bench
 
     static func key(of _: Add) -> String { "sum" }
+    static func key(of _: String) -> String? { "sum" }
     static func isSlow(_ query: String) -> Bool { query == "slow" }
 
     mutating func apply(_ add: Add, at _: ApplyContext) -> Int {
