@@ -71,9 +71,11 @@ import Testing
         }
     }
 
-    private func check(_ flag: String, seeds: UInt64, _ run: (UInt64) -> SeedReport) {
+    private func check(
+        _ flag: String, seeds: UInt64, and pinned: [UInt64] = [], _ run: (UInt64) -> SeedReport
+    ) {
         var counts = Counts()
-        for seed in 1...SearchSize.halved(seeds) {
+        for seed in [UInt64](1...SearchSize.halved(seeds)) + pinned {
             let report = run(seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim \(flag) \(seed)")
@@ -137,7 +139,8 @@ import Testing
     }
 
     @Test func `transfers in SQLite hold while its schema migrates`() {
-        check("--tables", seeds: 14) { .ofTables(seed: $0) }
+        // In 10, transfers meet groups at different steps.
+        check("--tables", seeds: 14, and: [10]) { .ofTables(seed: $0) }
     }
 
     @Test func `tokens rise, and a holder that has lost its lock can't write`() {
