@@ -23,7 +23,7 @@ public struct GroupOptions: Sendable {
     public var acceptsLoss: Bool = false
     /// For a group of a keyspace: returns the keys that the group owns before they first change.
     var firstPart: (@Sendable (GroupName) -> KeyPart?)?
-    /// For a group of a keyspace: see `Engine.declareInPlace`.
+    /// For a group of a keyspace: see `Engine.setFirstPart`.
     var isDeclaredInPlace: Bool = false
 
     /// Creates the options of a group.
@@ -34,8 +34,8 @@ public struct GroupOptions: Sendable {
 
     /// Passes the options to a group that was just opened.
     package func apply(to slot: GroupSlot, in engine: inout Engine) {
-        engine.setFirstPart(slot, firstPart?(engine.name(of: slot)))
-        if isDeclaredInPlace { engine.declareInPlace(slot) }
+        engine.setFirstPart(
+            slot, firstPart?(engine.name(of: slot)), isDeclaredInPlace: isDeclaredInPlace)
         engine.setPriority(slot, priority)
         engine.setSnapshotPolicy(slot, snapshots)
     }

@@ -31,9 +31,11 @@ extension Engine {
     /// program lacks. It would keep other keys than its peers at the next split, or refuse other commands.
     /// Returns whether it has halted.
     mutating func haltsForKeyFunction(_ slot: GroupSlot, at index: LogIndex, now: Instant) -> Bool {
-        if let declared = checks.partitionKey(slot), !groups[slot].admits(declared) {
+        if let declared = checks.partitionKey(slot),
+            let logged = groups[slot].partitionKey(contradicting: declared)
+        {
             var reason = Halt(cause: .undecodable, index: index, command: checks.name(slot))
-            reason.missingPartitionKey = "\(groups[slot].rules.partitionKey)"
+            reason.missingPartitionKey = "\(logged)"
             halt(slot, reason, now: now)
             return true
         }

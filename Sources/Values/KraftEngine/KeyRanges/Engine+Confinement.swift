@@ -5,13 +5,12 @@ import RaftCore
 /// group's log, so that all replicas refuse the same commands, and earlier entries replay as they did.
 extension Engine {
     /// Sets the keys that the group owns until its own log records its key ranges.
-    package mutating func setFirstPart(_ slot: GroupSlot, _ part: KeyPart?) {
-        groups[slot].setFirstPart(part)
-    }
-
-    /// Says that the group's keyspace was created without the partition key that its machine declares.
-    package mutating func declareInPlace(_ slot: GroupSlot) {
-        groups[slot].noteDeclarationInPlace()
+    ///
+    /// - Parameter isDeclaredInPlace: Whether its keyspace was created without its machine's partition key.
+    package mutating func setFirstPart(
+        _ slot: GroupSlot, _ part: KeyPart?, isDeclaredInPlace: Bool = false
+    ) {
+        groups[slot].open(owning: part, isDeclaredInPlace: isDeclaredInPlace)
     }
 
     /// The partition key of the entries that the group has applied so far.
@@ -28,10 +27,13 @@ extension Engine {
     }
 
     /// Whether the group's log has the rules by which this node would have its commands judged.
+    ///
+    /// - Parameter unlessOnDisk: Gives false for a machine on disk, which may still lack its confinement.
     @inline(__always)
-    private func hasPresentAudit(_ slot: GroupSlot) -> Bool {
-        guard format >= .wholeCalls else { return groups[slot].auditLevel >= .partitions }
-        return groups[slot].hasAudit(declaring: checks.partitionKey(slot)?.isDeclared == true)
+    private func hasPresentAudit(_ slot: GroupSlot, unlessOnDisk: Bool = false) -> Bool {
+        groups[slot].hasAudit(
+            of: format, declaring: checks.partitionKey(slot)?.isDeclared == true,
+            unlessOnDisk: unlessOnDisk)
     }
 
     /// The order that gives the group those rules; nil if it has them, or its machine needs none.
@@ -50,7 +52,7 @@ extension Engine {
     /// - Returns: False if the command must not be logged yet, because the group's rules aren't.
     @inline(never) @discardableResult
     mutating func confineIfDue(_ slot: GroupSlot) -> Bool {
-        if groups[slot].machine != .onDisk, hasPresentAudit(slot) { return true }
+        if hasPresentAudit(slot, unlessOnDisk: true) { return true }
         let audit: RangeOrder? = dueAudit(of: slot)
         let deadline: Instant = turnTime + .seconds(1)
         let orders: [RangeOrder] = groups[slot].takeDueRestrictions(
@@ -114,12 +116,19 @@ extension ApplyWork {
 
 extension Group {
     @inline(__always)
-    fileprivate func hasAudit(declaring isDeclared: Bool) -> Bool {
+    fileprivate func hasAudit(
+        of format: FormatVersion, declaring isDeclared: Bool, unlessOnDisk: Bool
+    ) -> Bool {
+        if unlessOnDisk, machine == .onDisk { return false }
+        guard format >= .wholeCalls else { return auditLevel >= .partitions }
         guard let cold = cold.state, cold.pointee.rules.auditLevel == .current else { return false }
         return !isDeclared || cold.pointee.rules.partitionKey.isDeclared
     }
 
-    fileprivate mutating func noteDeclarationInPlace() { worker.isDeclaredInPlace = true }
+    fileprivate mutating func open(owning part: KeyPart?, isDeclaredInPlace: Bool) {
+        setFirstPart(part)
+        if isDeclaredInPlace { worker.isDeclaredInPlace = true }
+    }
 
     @inline(__always)
     var auditLevel: AuditLevel { cold.state?.pointee.rules.auditLevel ?? .off }
@@ -214,10 +223,11 @@ extension Group {
         return orders
     }
 
-    /// Applies `RangeOrder.confine`, or one of the audits.
+    /// Applies `RangeOrder.confine`, `keepNamedTimes`, or one of the audits.
     mutating func restrict(by order: RangeOrder) {
         switch order {
         case .confine(let part): rules.confinement = part
+        case .keepNamedTimes: rules.keepsNamedTimes = true
         case .auditPositions(let partitionKey, let isInPlace):
             if partitionKey.isDeclared, !rules.partitionKey.isDeclared {
                 rules.isDeclaredInPlace = isInPlace || auditLevel != .off
@@ -240,6 +250,11 @@ extension Group {
         guard declared.isDeclared else { return rules.isDeclaredInPlace }
         return !rules.partitionKey.isDeclared
             && declared.canBeDeclared(inPlaceOn: knownKeys?.placement ?? .key)
+    }
+
+    /// The logged partition key, if a program with this declaration must halt for it.
+    func partitionKey(contradicting declared: PartitionKey) -> PartitionKey? {
+        admits(declared) ? nil : rules.partitionKey
     }
 
     mutating func raiseAudit(to level: AuditLevel) {

@@ -111,9 +111,8 @@ extension Engine {
         try groups[slot].checkMove(by: order)
         switch order {
         case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
-        case .confine, .audit, .auditFootprints, .auditPartitions, .auditPositions:
+        case .confine, .audit, .auditFootprints, .auditPartitions, .auditPositions, .keepNamedTimes:
             groups[slot].restrict(by: order)
-        case .keepNamedTimes: groups[slot].rules.keepsNamedTimes = true
         case .jump(let time, let milliseconds):
             var expiredCount: UInt64 = 0
             defer { rare.sessionsExpired += expiredCount }
@@ -138,9 +137,7 @@ extension Engine {
             let split = pendingSplits.splits.first {
                 $0.parent == groups[slot].id && $0.here == child
             }
-            if groups[slot].keyRange?.child == split?.child ?? child {
-                groups[slot].forgetChild()
-            }
+            groups[slot].endSplit(of: split?.child ?? child)
         case .give(let part, let giver, let receiver, let receiverEpoch, let epoch):
             return .exchange(
                 try give(

@@ -33,3 +33,10 @@ extension Group {
     /// The restore from a backup is cancelled before it has loaded anything.
     mutating func cancelRestoration() { keyRange?.restoration = nil }
 }
+
+extension Group {
+    /// Forgets the child of the last split, if that is this one.
+    mutating func endSplit(of child: GroupID) {
+        if keyRange?.child == child { forgetChild() }
+    }
+}

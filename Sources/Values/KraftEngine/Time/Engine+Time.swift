@@ -160,7 +160,7 @@ extension Engine {
         let isFull: Bool =
             links.peers.position(of: leader).map { links.peers[$0].report.disk.isFull }
             ?? disk.isOutOfSpace
-        return isFull && groups[slot].deadline <= time ? time : nil
+        return isFull && deadlineProgress(of: slot).deadline <= time ? time : nil
     }
 
     /// How far the group's machine has come with its deadlines.
@@ -184,8 +184,8 @@ extension Engine {
     ) -> LogIndex? {
         // A wall time entry has the present as its stamp, which would pass the limit.
         if canAppendAdvance, limit == .never { appendWallTimeIfDue(slot, now: now) }
-        guard canAppendAdvance, let index = groups[slot].raft.propose(count: 1) else {
-            groups[slot].postponeAdvance(until: now + Engine.advancePause)
+        let (canAppend, retry): (Bool, Instant) = (canAppendAdvance, now + Engine.advancePause)
+        guard let index = groups[slot].proposeAdvance(if: canAppend, orRetryAt: retry) else {
             return nil
         }
         let time = min(stamp(slot, now: now), limit)
@@ -334,5 +334,16 @@ enum EntryStamp {
 
     static func rest(_ payload: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: payload[size...])
+    }
+}
+
+extension Group {
+    /// Takes an index for an advance. Without one, the advance is postponed.
+    fileprivate mutating func proposeAdvance(if canAppend: Bool, orRetryAt retry: Instant)
+        -> LogIndex?
+    {
+        if canAppend, let index = raft.propose(count: 1) { return index }
+        postponeAdvance(until: retry)
+        return nil
     }
 }

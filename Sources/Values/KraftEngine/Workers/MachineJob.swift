@@ -80,7 +80,7 @@ struct WorkerState: Equatable {
     var isCopyWanted = false
     /// The keys that the group owns until its log records its key ranges; nil outside keyspaces.
     var firstPart: KeyPart?
-    /// See `Engine.declareInPlace`.
+    /// See `Engine.setFirstPart`.
     var isDeclaredInPlace: Bool = false
     /// When the leader of `confinementTerm` may order the group's restrictions again.
     var nextConfinement = Instant.zero
