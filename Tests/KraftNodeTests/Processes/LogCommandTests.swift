@@ -77,15 +77,15 @@ extension ProcessTests {
                 #expect(try await cluster.terminate(1) == 0)
                 let sound = try #require(FileManager.default.contents(atPath: segment))
                 var spoilt = sound
-                spoilt[3 * 4_096 + 60] ^= 1
+                spoilt[7 * 4_096 + 60] ^= 1
                 try spoilt.write(to: URL(fileURLWithPath: segment))
                 let damaged = try await wal("verify", folder)
                 #expect(damaged.status == 74, "\(damaged)")
-                #expect(damaged.output.contains("damaged: segment 1, offset 12288"))
+                #expect(damaged.output.contains("damaged: segment 1, offset 28672"))
                 #expect(damaged.output.contains("kv-0"))
                 let json = try await wal("verify", folder, "--json")
                 #expect(json.status == 74)
-                #expect(json.output.contains(#""offset":12288"#))
+                #expect(json.output.contains(#""offset":28672"#))
                 #expect(try await wal("inspect", folder).status == 74)
                 try sound.dropLast(4_096).write(to: URL(fileURLWithPath: segment))
                 #expect(try await wal("verify", folder).status == 74)
