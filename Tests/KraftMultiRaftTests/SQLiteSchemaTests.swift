@@ -151,7 +151,7 @@ private struct Stock<Version: Release>: SQLiteModel {
                 ])
             }
             #expect(stray?.code == .conflict)
-            #expect(stray?.message.contains(#"writes the key "bar""#) == true)
+            #expect(stray?.message.contains(#"uses the key "bar""#) == true)
             for item in ["saw", "bar"] { #expect(try await stock.read(item).get() == 0) }
         }
     }

@@ -21,7 +21,10 @@ extension KraftClusterNode {
         _ part: KeyPart, by name: String, at epoch: Epoch = .first, timeout: Duration? = nil
     ) async throws(KraftError) {
         let name = try GroupName(checking: name)
-        try await checkBorders(of: part, in: name)
+        // No keys leave the group, so the first groups of a keyspace may share `wholeKeyspace`.
+        if let reason = opened(name)?.box.traits.partitionKey.rejection(to: part) {
+            throw KraftError(.conflict, reason, group: name)
+        }
         try await adapter(of: name).own(
             part, by: name, at: epoch, timeout: timeout ?? configuration.requestTimeout)
     }
