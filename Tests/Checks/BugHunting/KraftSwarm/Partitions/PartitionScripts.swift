@@ -111,7 +111,9 @@ struct PartitionScripts {
 
     private mutating func other(than key: String, strays: Bool) -> String {
         guard !strays || !random.chance(70) else {
-            return random.pick(keys.filter { $0.first == key.first || random.chance(100) })
+            // The key of a deadline may begin like no other, and the reference can't write it.
+            return random.element(keys.filter { $0.first == key.first || random.chance(100) })
+                ?? keys[0]
         }
         return random.element(keys.filter { reference.areTogether(key, $0) }) ?? key
     }
