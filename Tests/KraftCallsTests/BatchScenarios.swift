@@ -140,7 +140,8 @@ import Testing
     ) throws {
         try run { cluster in
             let space = try await cluster.keyspace("n", .hash(groups: 1)) { Notes() }
-            _ = try await space.on(1).propose(Note(key: "k", id: 0))
+            // Commands that wait behind an early trial have had no effect yet.
+            for _ in 0..<16 { _ = try await space.on(1).propose(Note(key: "k", id: 0)) }
             let task = Environment.spawn { [keyspace = space.on(1)] in
                 await Self.propose(
                     Self.notes(1..<1_101, keys: 100), to: keyspace, together: together)

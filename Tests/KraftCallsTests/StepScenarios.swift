@@ -35,6 +35,8 @@ struct StepScenarios {
     @Test func `a finish leaves with the next step for its leader, or soon alone`() throws {
         try CallStage.run { stage in
             for group in ["accounts.2", "accounts.3"] { await stage.lead(group, by: 2) }
+            // The trial of an early command would delay its step.
+            for _ in 0..<16 { _ = try await stage.accounts(on: 1).propose(.init(account: "b")) }
             let (accounts, proposals) = (stage.accounts(on: 1), Proposals(on: stage.cluster))
             for (count, key) in ["x", "i", "y"].enumerated() {
                 try await accounts.transaction([.init(account: "a"), .init(account: key)])

@@ -77,6 +77,19 @@ private struct BrittleRecords: RecordStateMachine {
     func answer(_ key: String) -> Bool { records[key] != nil }
 }
 
+/// Traps at the key "bomb".
+private struct FragileRecords: RecordStateMachine {
+    var records = Records<Int>()
+
+    static func key(of key: String) -> String { key }
+    mutating func apply(_ key: String, at context: ApplyContext) -> Int {
+        precondition(key != "bomb", "a bug")
+        records[key, default: 0] += 1
+        return records[key, default: 0]
+    }
+    func answer(_ key: String) -> Int? { records[key] }
+}
+
 /// A child of the test process runs a node until that traps. The test goes on with its folder.
 @Suite("Real processes that trap while they apply", .serialized, .hangLimit)
 struct TrapTests {
@@ -165,7 +178,31 @@ struct TrapTests {
         }
     }
 
-    @Test("So does a trap in a split that a worker prepares")
+    private static func openFragile(in folder: String) async throws
+        -> (kraft: KraftMultiRaft, keys: Keyspace<FragileRecords>)
+    {
+        let kraft = try await start(folder)
+        return (kraft, try await kraft.keyspace("k", .hash(groups: 1)) { FragileRecords() })
+    }
+
+    @Test("A trap in a trial stores nothing, and the next such command halts the group")
+    func inTrial() async throws {
+        try await withFolder { folder in
+            for isTried in [true, false] {
+                await #expect(processExitsWith: .failure) {
+                    let (_, keys) = try await TrapTests.openFragile(
+                        in: TrapTests.folder(of: getppid()))
+                    for key in ["ada", "bomb"] { _ = try await keys.propose(key) }
+                }
+                let (kraft, keys) = try await TrapTests.openFragile(in: folder)
+                if isTried { #expect(try await keys.read("ada") == 1) }
+                #expect(try await kraft.status(of: "k.1").halt?.cause == (isTried ? nil : .trapped))
+                await kraft.shutdown()
+            }
+        }
+    }
+
+    @Test("A trap in a split that a worker prepares stops only its group")
     func inSplit() async throws {
         try await withFolder { folder in
             await #expect(processExitsWith: .failure) {

@@ -12,11 +12,15 @@ struct Scripted: SQLiteModel {
     static var migrations: [SchemaMigration] { chosen.migrations }
     static let partitionKey = PartitionKey.wholeKeyspace
 
+    /// After a statement, this gives it a new id as its argument.
+    static let bindsID = "id"
+
     static func key(of command: [String]) -> String { command[0] }
     static func key(of query: String) -> String? { nil }
 
     func apply(_ command: [String], at context: ApplyContext, in db: Database) throws -> Int {
-        try db.execute(command[1])
+        guard command.last == Self.bindsID else { return try db.execute(command[1]) }
+        return try db.execute(command[1], context.makeID())
     }
 
     func answer(_ sql: String, in db: Database) throws -> [String] {

@@ -220,6 +220,20 @@ struct StaleIndexTests {
         }
     }
 
+    @Test func `a replica that repairs an entry makes the same id as one that needn't`() throws {
+        try with(Self.embedding) {
+            let sound = "INSERT INTO t (k, n, v) VALUES ('a', 1, '[1]')"
+            let rows = try [Self.marked, sound].map { insertion in
+                let machine = Machine(owning: KeyPart(allOf: .key))
+                _ = try machine.execute(["a", insertion])
+                let update = "UPDATE t SET v = ? WHERE k = 'a' AND n = 1"
+                _ = try machine.execute(["a", update, Scripted.bindsID])
+                return try machine.answer(Self.rows).get()
+            }
+            #expect(rows[0] == rows[1] && rows[0].map(\.count) == [38])
+        }
+    }
+
     @Test func `a command that meets its own stale entry stops no replica`() throws {
         let trigger =
             "CREATE TRIGGER d AFTER INSERT ON t BEGIN DELETE FROM t WHERE k = 'a' AND n = 1; END"

@@ -8,6 +8,17 @@ void **kraft_thread_slot(void);
 /// The calling thread's two counters, which are zero at first.
 uint64_t *kraft_thread_counts(void);
 
+/// How many random numbers a thread's state machines have drawn.
+struct kraft_draws {
+    /// Identifies the run of a command that has drawn the last number.
+    uint64_t run;
+    uint64_t in_run;
+    uint64_t total;
+};
+
+/// The calling thread's draws, which are zero at first.
+struct kraft_draws *kraft_thread_draws(void);
+
 /// The calling thread's two spare objects, which are null at first. `release` gets each of them
 /// when the thread ends. Returns null if the system has no room for them.
 void **kraft_thread_spares(void (*release)(void *));

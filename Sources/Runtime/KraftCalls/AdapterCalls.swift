@@ -13,6 +13,7 @@
 ///    fresh enough. `HostedKeyspace` supplies all that depends on the state machine's type.
 /// 4. On a leader, the `LockGate` may first hold a command back while a transaction has its keys,
 ///    so that contended commands don't fill the log with refusals.
+/// 5. `CommandTrials` runs a program's early commands twice, and refuses those that aren't deterministic.
 ///
 /// The serving side never proposes a command twice and never picks another replica. Only the
 /// `Caller` knows whether an earlier attempt may have taken effect, so only it can retry safely.

@@ -56,6 +56,10 @@ package protocol CallHost: AnyObject, Sendable {
         _ work: @escaping @Sendable () -> Value, then: @escaping (Result<Value, KraftError>) -> Void
     )
 
+    /// A closure that runs one trial of a group's commands, on any thread. Nil if a trial of this group has
+    /// crashed the program. The next such command is then logged, so that its crash halts the group.
+    func trialRunner(for slot: GroupSlot) -> TrialRunner?
+
     /// Has a large SQL machine persist, so that another thread can query its present rows. Returns false
     /// if it can't do so yet.
     func persistIfLarge(_ slot: GroupSlot) -> Bool
@@ -104,6 +108,8 @@ package protocol CallHost: AnyObject, Sendable {
     /// For metrics: another node was asked on behalf of a client, and this is its answer.
     func countForward(to node: NodeID, _ answer: KeyspaceAnswer)
 }
+
+package typealias TrialRunner = @Sendable (() -> TrialFinding?) -> TrialFinding?
 
 package protocol RepeatingTimer: AnyObject {
     func stop()

@@ -19,6 +19,7 @@ extension GroupService {
         else { return false }
         let slot = GroupSlot(rawValue: group.slot)
         return migrator?.admitCommand(in: slot, until: run.attempt.deadline) ?? .propose == .propose
+            && trials.admits(run: run, group, slot)
     }
 
     func propose(run: CallRun) {
@@ -68,5 +69,5 @@ extension GroupService {
 }
 
 extension CallRun {
-    fileprivate var hasSteps: Bool { if case .transact = attempt.work { true } else { false } }
+    var hasSteps: Bool { if case .transact = attempt.work { true } else { false } }
 }

@@ -42,6 +42,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) var samplingMeters: [ReplicaMeter] = []
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
+    private(set) lazy var trials = CommandTrials(self)
     private(set) lazy var keyRules = KeyRuleProposer(self)
     private(set) lazy var pauses = PauseService(host)
     private lazy var reports = ReportService(self)
@@ -214,6 +215,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
                 .unavailable, "the group is taking its migrations", group: group.name)
             return host.after(milliseconds: 0) { call.refused(error) }
         }
+        guard trials.admits(call, group, slot) else { return }
         guard case .transact = call.attempt.work else {
             return propose(call.attempt.payload, call, slot)
         }
@@ -584,12 +586,16 @@ final class GroupService: LoopServer, @unchecked Sendable {
     func readReady(_ token: RequestToken, _ slot: GroupSlot) {
         guard let call = take(token) else { return }
         call.trace.end(.quorum)
+        // A trial only waits for the replica to be fresh.
+        guard case .read = call.attempt.work else {
+            return call.answered(UnsafeRawBufferPointer(start: nil, count: 0), at: .zero)
+        }
         answer(call, slot)
     }
 
     func abandoned() {
         host.views.closeAll()
-        for call in gate.removeAll() + (localReads.take() ?? []) {
+        for call in gate.removeAll() + trials.removeAll() + (localReads.take() ?? []) {
             call.refused(.notRunning(call.group))
         }
         let open =

@@ -18,6 +18,8 @@ package class HostedKeyspace: @unchecked Sendable {
     package let attachment: (any Sendable)?
     /// Those of the machine in each box.
     package let traits: MachineTraits
+    /// Whether `CommandTrials` can try the machine's commands.
+    let hasTrials: Bool
     /// The bytes that precede a transaction's command in the log, and its reply. They distinguish
     /// these from ordinary commands and replies.
     let transactionPrefix: [UInt8]
@@ -32,6 +34,7 @@ package class HostedKeyspace: @unchecked Sendable {
         (self.table, self.adapterIndex) = (table, adapterIndex)
         boxType = ObjectIdentifier(TypedMachineBox<Boxed>.self)
         traits = Boxed.traits
+        hasTrials = traits.isAudited && (traits.isRelational || !traits.isObject)
         visit = traits.keyspaceState?.visit
         self.transactionPrefix = transactionPrefix
         self.attachment = attachment
@@ -81,6 +84,14 @@ package class HostedKeyspace: @unchecked Sendable {
     func keeps(
         _ command: [UInt8], within prefixes: [[UInt8]], in box: MachineBox, at context: ApplyContext
     ) -> Bool { true }
+
+    /// See `TransactionalMachine.trial`. Call it on the thread that owns the machine.
+    func trial(
+        of entry: [UInt8], in box: MachineBox, at context: ApplyContext, mayRepeat: () -> Bool
+    ) -> TrialFinding? { nil }
+
+    /// A command's kind in words, and whether its type is an enum. Nil if it can't be decoded.
+    func describe(command bytes: [UInt8]) -> (words: String, isEnum: Bool)? { nil }
 
     // For the load of a group. A batch may have a key several times.
     func writtenKeys(of command: [UInt8]) -> [[UInt8]] { keys(of: command)?.map(\.bytes) ?? [] }
@@ -162,6 +173,20 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
     ) -> Bool {
         unsafeDowncast(box, to: Box.self).withMachine {
             $0.keeps(command, within: prefixes, at: context)
+        }
+    }
+
+    override func trial(
+        of entry: [UInt8], in box: MachineBox, at context: ApplyContext, mayRepeat: () -> Bool
+    ) -> TrialFinding? {
+        unsafeDowncast(box, to: Box.self).withMachine {
+            $0.trial(of: entry, at: context, mayRepeat: mayRepeat)
+        }
+    }
+
+    override func describe(command bytes: [UInt8]) -> (words: String, isEnum: Bool)? {
+        ByteReader.value(Machine.Command.self, of: bytes, as: .command).map {
+            (Machine.words(for: $0), Mirror(reflecting: $0).displayStyle == .enum)
         }
     }
 

@@ -57,6 +57,11 @@ struct ProposalTimes {
         watched.append(slot)
     }
 
+    /// Whether a call that this adapter has proposed to the group has yet to end.
+    func hasProposals(in slot: GroupSlot) -> Bool {
+        slot.rawValue < timelines.count && timelines[slot.rawValue].openCount > 0
+    }
+
     mutating func ended(_ call: GroupCall, _ outcome: Completion.Outcome) {
         guard let slot = call.trace.slot.take() else {
             // A read has failed. Unless this node leads, it has found no leader that answers.

@@ -203,23 +203,14 @@ extension SQLiteMachine: RelationalStateMachine {
         _ steps: [Transaction.Step], at context: ApplyContext, in store: Store,
         conclude: ([[UInt8]]) throws -> (value: Value, isKept: Bool)
     ) throws -> Result<Value, TransactionReply> {
-        try store.setKeyTriggers(true)
-        try store.prepareForRollbacks()
-        let changeCount: Int = store.connection.restrictions.changes.keys.count
-        let written: WrittenRows = store.connection.restrictions.written
-        try store.db.execute("SAVEPOINT attempt")
-        let result: Result<(value: Value, isKept: Bool), TransactionReply> =
+        try store.attempt {
             switch try replies(to: steps, at: context) {
-            case .success(let replies): .success(try conclude(replies))
-            case .failure(let reply): .failure(reply)
+            case .success(let replies):
+                let (value, isKept): (Value, Bool) = try conclude(replies)
+                return (.success(value), isKept)
+            case .failure(let reply): return (.failure(reply), false)
             }
-        if (try? result.get().isKept) != true {
-            try store.db.execute("ROLLBACK TO attempt")
-            store.connection.restrictions.written = written
-            store.connection.restrictions.changes.undo(after: changeCount)
         }
-        try store.db.execute("RELEASE attempt")
-        return result.map { $0.value }
     }
 
     private func replies(to steps: [Transaction.Step], at context: ApplyContext) throws
@@ -232,7 +223,7 @@ extension SQLiteMachine: RelationalStateMachine {
             var writer: ByteWriter = ByteWriter()
             let keys: KeyPart? = auditsPartitions ? writablePart : KeyPart(only: [step.key.bytes])
             switch try outcome(
-                of: command, at: context, confinedTo: keys,
+                of: command, at: context.beginning(run: UInt64(index)), confinedTo: keys,
                 isAttempt: true, audit: footprintAudit)
             {
             case .success(let reply):

@@ -56,8 +56,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// They count for one query, because the short way of a later one doesn't set them.
     package var queriedKeys: KeyPart?
     package var scratchFolder: String?
-    /// Set by `execute`. A machine without a keyspace otherwise binds its commands only to a declared partition.
-    private var isTested: Bool = false
+    /// The calls of `execute`. Without any, a machine outside a keyspace binds its commands only to a declared partition.
+    private var testCount: UInt64 = 0
     /// See `furtherWrites`.
     var furtherKeys: Set<[UInt8]> = []
 
@@ -92,7 +92,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     private var commandPartitionKey: PartitionKey { ownership?.partitionKey ?? Model.partitionKey }
     /// Whether each command is kept in its `KeyScope`.
     private var bindsCommands: Bool {
-        commandPartitionKey.isDeclared || ownership.map { $0.auditLevel >= .positions } ?? isTested
+        commandPartitionKey.isDeclared
+            || ownership.map { $0.auditLevel >= .positions } ?? (testCount > 0)
     }
     private var notesReads: Bool { bindsCommands || footprintAudit != nil }
     private var keysWithoutGroup: KeyPart { KeyOwnership(allKeysOf: Self.self).part }
@@ -123,11 +124,20 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// - Returns: The model's reply.
     /// - Throws: What the model throws, or `badRequest` if the command's SQL isn't bound to its partition.
     ///   Without a partition key, it must be bound to its own key, or to keys with the same `{tag}`.
+    ///   It also throws `badRequest` if two runs of the command, which are rolled back, have different results.
     public func execute(
         _ command: Command, at context: ApplyContext = ApplyContext(index: LogIndex(1))
     ) throws -> Reply {
-        isTested = true
+        testCount += 1
         try latching { try store?.setNotesReads(notesReads, bindsCommands: bindsCommands) }
+        var context: ApplyContext = context
+        // The commands of a test may all have one index, and must still get different ids.
+        context.origin = testCount
+        if let bytes = ByteWriter.bytes(of: command),
+            let finding = trial(of: [bytes], at: context, mayRepeat: { true })
+        {
+            throw KraftError(.badRequest, finding.reason(naming: Self.words(for: command)))
+        }
         let result: Result<Reply, any Error> = try outcome(of: command, at: context)
         guard case .failure(KeyAudit.Violation.refused(let reason)) = result, bindsCommands else {
             return try result.get()
@@ -173,6 +183,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             func apply(_ db: Database) throws -> Reply {
                 var stage: MigrationStage = firstStage
                 stage.step = db.migrationCount
+                // A replica that has repaired an index runs this again, and must make the same ids.
+                let context: ApplyContext = context.at(stage).beginning(run: context.run)
                 db.connection.refusesMarkedJSON = rules.refusesMarkedJSON
                 db.connection.drainsLoops =
                     isRedo ? rules.drainsLoopsInCommits : rules.recordsFootprints
@@ -182,7 +194,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
                     defer { audit?.stopRecording() }
                     return try store.refusingHiddenRows(for: key) {
                         try db.connection.run(boundBy: binding) {
-                            try model.apply(command, at: context.at(stage), in: db)
+                            try model.apply(command, at: context, in: db)
                         }
                     }
                 }

@@ -81,6 +81,7 @@ extension Engine {
         let hasKeyRange = groups[slot].hasKeyRange
         applyScratch.count = 0
         applyScratch.isEarly = false
+        setOrigin(of: slot)
         var advance: ApplyContext?
         var hasNewLead = false
         var offset = EntryRun.size(payload, count: first - run.first)
@@ -143,6 +144,7 @@ extension Engine {
             }
         }
         advance?.clockLeadMilliseconds = groups[slot].clockLeadMilliseconds
+        advance?.origin = applyScratch.origin
         return ApplyWork(
             slot: slot, lastIndex: index.previous, advance: advance,
             batch: collectedBatch(of: slot), isCompared: isCompared,
@@ -185,11 +187,24 @@ extension Engine {
             }.map { ApplyWork.Transfer($0, owned: groups[slot].keyRange?.descriptor.owned) })
     }
 
+    /// Not inlined, because that would slow the loop over the entries down.
+    @inline(never)
+    private func setOrigin(of slot: GroupSlot) {
+        let (scratch, id, index): (ApplyScratch, GroupID, Int) = (
+            applyScratch, id(of: slot), slot.rawValue
+        )
+        if index >= scratch.origins.count || scratch.origins[index].group != id {
+            let origin: UInt64 = name(of: slot).string.withKeyBytes { StableHash.xxh3($0, seed: 0) }
+            // An id stands for one name, so this pair is harmless in other slots.
+            while scratch.origins.count <= index { scratch.origins.append((id, origin)) }
+            scratch.origins[index] = (id, origin)
+        }
+        scratch.origin = scratch.origins[index].origin
+    }
+
     @inline(__always)
     private func collectedBatch(of slot: GroupSlot) -> CommittedBatch {
-        CommittedBatch(
-            applyScratch.entries, clockLeadMilliseconds: groups[slot].clockLeadMilliseconds,
-            keepsNamedTimes: groups[slot].keepsNamedTimes)
+        groups[slot].batch(of: applyScratch.entries)
     }
 
     /// Advances the group's clock to the leader's timestamp at the start of `payload`.
@@ -201,7 +216,8 @@ extension Engine {
     /// Adds a command to the piece of work that is being collected.
     @inline(__always)
     mutating func collect(_ slot: GroupSlot, _ index: LogIndex, _ command: UnsafeRawBufferPointer) {
-        let context = ApplyContext(index: index, time: groups[slot].time)
+        var context = ApplyContext(index: index, time: groups[slot].time)
+        context.origin = applyScratch.origin
         applyScratch.append(.init(context: context, bytes: command))
     }
 
@@ -429,6 +445,10 @@ final class ApplyScratch {
     @exclusivity(unchecked) var count = 0
     /// The commands come from a log that `LogMigration` has converted.
     @exclusivity(unchecked) var isEarly = false
+    /// See `ApplyContext.origin`. The group's id won't do, because a recovery changes it.
+    @exclusivity(unchecked) var origin: UInt64 = 0
+    /// By slot, so that a small batch needn't hash the name.
+    @exclusivity(unchecked) var origins: [(group: GroupID, origin: UInt64)] = []
 
     init(capacity: Int) {
         self.capacity = capacity
@@ -445,6 +465,15 @@ final class ApplyScratch {
 
     var entries: UnsafeBufferPointer<CommittedBatch.Entry> {
         UnsafeBufferPointer(start: base, count: count)
+    }
+}
+
+extension Group {
+    @inline(__always)
+    fileprivate func batch(of entries: UnsafeBufferPointer<CommittedBatch.Entry>) -> CommittedBatch
+    {
+        CommittedBatch(
+            entries, clockLeadMilliseconds: clockLeadMilliseconds, keepsNamedTimes: keepsNamedTimes)
     }
 }
 
@@ -561,7 +590,7 @@ public struct ApplyWork {
 extension StateMachine {
     /// Executes one piece of work. See `Engine.endTurn`.
     public mutating func apply(_ work: ApplyWork, replies: inout ReplyBuffer) {
-        if let context = work.advance { advance(at: context) }
+        if let context = work.advance { advance(at: context.beginningAdvance()) }
         if work.isEarly { return apply(early: work.batch, replies: &replies) }
         apply(work.batch, replies: &replies)
     }

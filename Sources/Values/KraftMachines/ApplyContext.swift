@@ -5,7 +5,7 @@ import RaftCore
 public struct ApplyContext: Hashable, Sendable {
     /// The entry's index in the group's log. It increases from command to command, with gaps. Only
     /// the commands of one transaction share an index. An offset is added after the group has
-    /// received keys from another group, and after a restore or a recovery.
+    /// received keys from another group, and after a restore or a recovery. For an id, call ``makeID()``.
     public var index: LogIndex
     /// The reading of the group's clock. Never less than for an earlier entry.
     public var time: GroupTime
@@ -15,6 +15,10 @@ public struct ApplyContext: Hashable, Sendable {
     @usableFromInline package var keepsNamedTimes: Bool
     /// How far `time` is ahead of the wall clocks. Set only for a `CommittedBatch` and its advance.
     @usableFromInline package var clockLeadMilliseconds: UInt64
+    /// A hash of the group's name, so that no two groups make the same id.
+    @usableFromInline package var origin: UInt64
+    /// See `beginning(run:)`.
+    @usableFromInline package var run: UInt64
 
     /// The time by the clients' clocks. Unlike `time`, it may go back.
     package var wallTime: GroupTime { time.earlier(byMilliseconds: clockLeadMilliseconds) }
@@ -29,6 +33,7 @@ public struct ApplyContext: Hashable, Sendable {
         stage = MigrationStage()
         keepsNamedTimes = false
         clockLeadMilliseconds = 0
+        (origin, run) = (0, 0)
     }
 
     /// Creates a context from a plain number, as in `ApplyContext(index: 1)`.

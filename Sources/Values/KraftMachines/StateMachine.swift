@@ -211,14 +211,19 @@ public struct CommittedBatch: Sequence {
     package struct Entry {
         @usableFromInline package var index: LogIndex
         @usableFromInline var time: GroupTime
+        @usableFromInline var origin: UInt64
         @usableFromInline package var bytes: UnsafeRawBufferPointer
 
         @inlinable package init(context: ApplyContext, bytes: UnsafeRawBufferPointer) {
-            (index, time) = (context.index, context.time)
+            (index, time, origin) = (context.index, context.time, context.origin)
             self.bytes = bytes
         }
 
-        @inlinable package var context: ApplyContext { ApplyContext(index: index, time: time) }
+        @inlinable package var context: ApplyContext {
+            var context = ApplyContext(index: index, time: time)
+            context.origin = origin
+            return context
+        }
     }
 
     @inlinable package init(
@@ -270,6 +275,7 @@ public struct CommittedBatch: Sequence {
             (entries, progress, stage, position) = (batch.entries, batch.progress, batch.stage, 0)
             clockLeadMilliseconds = batch.clockLeadMilliseconds
             keepsNamedTimes = batch.keepsNamedTimes
+            Draws.restart()
         }
 
         @inlinable

@@ -18,13 +18,15 @@ final class CommandRun: CallRun, @unchecked Sendable {
     }
 
     override func withCommands(_ body: (UnsafeBufferPointer<Command>) -> Void) {
-        guard let first = progress.ticket else { preconditionFailure("a run has tickets") }
+        // The run takes its tickets only when it has been admitted.
+        let first: SessionPool.Ticket? = progress.ticket
+        precondition(first != nil || !progress.isInFlight, "a run is proposed with tickets")
         batch.requests.withAll { request in
             withUnsafeTemporaryAllocation(of: Command.self, capacity: indexes.count) { commands in
                 for position in indexes.indices {
                     commands.initializeElement(
                         at: position,
-                        to: (first.advanced(by: position).tag, request(indexes[position])))
+                        to: (first?.advanced(by: position).tag, request(indexes[position])))
                 }
                 body(UnsafeBufferPointer(rebasing: commands[..<indexes.count]))
             }

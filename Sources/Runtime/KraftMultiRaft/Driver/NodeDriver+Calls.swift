@@ -79,6 +79,11 @@ extension NodeDriver: CallHost {
         countForward(to: node, hasFailed: ![.ok, .clientError].contains(answer.ending))
     }
 
+    package func trialRunner(for slot: GroupSlot) -> TrialRunner? {
+        guard let record = traps.recordForTrial(of: inspect { $0.id(of: slot) }) else { return nil }
+        return { record.watch($0) }
+    }
+
     /// Runs a slow query on another thread, and then calls `then` on the loop. If the state machine
     /// in `box` has its own worker, the query runs there. Otherwise it runs on the shared pool.
     package func offload<Value: Sendable>(

@@ -11,6 +11,7 @@ import KraftLoop
 /// A decoder that traps at a snapshot is recorded likewise, with `restoreMark` in place of the index.
 /// That group stays unrestored until another build of the program runs, or `startGroup` is called.
 /// After a trap in a `SnapshotInspection`, the group serves on, and this build inspects it no more.
+/// The same goes for the trials of its commands, which aren't in the log.
 final class TrappedGroups {
     static let fileName = "traps"
 
@@ -34,6 +35,7 @@ final class TrappedGroups {
     private static let restoreBit: UInt64 = 1 << 63
     private static let restoreMark: UInt64 = restoreBit | executableStamp
     private static let inspectionMark: UInt64 = restoreMark ^ 1 << 62
+    private static let trialMark: UInt64 = restoreMark ^ 1 << 61
 
     private let record: CrashRecord
 
@@ -76,10 +78,17 @@ final class TrappedGroups {
 
     /// A record for the thread that writes a snapshot; nil if this build has trapped there before.
     func recordForInspection(of group: GroupID) -> CrashRecord? {
-        guard find(group).map({ record[$0 + 1] }) != TrappedGroups.inspectionMark else {
-            return nil
-        }
-        return recordForWorker(on: group, at: LogIndex(TrappedGroups.inspectionMark))
+        makeRecord(of: group, unlessTrappedAt: TrappedGroups.inspectionMark)
+    }
+
+    /// A record for one trial of commands; nil if this build has trapped in one before.
+    func recordForTrial(of group: GroupID) -> CrashRecord? {
+        makeRecord(of: group, unlessTrappedAt: TrappedGroups.trialMark)
+    }
+
+    private func makeRecord(of group: GroupID, unlessTrappedAt mark: UInt64) -> CrashRecord? {
+        guard find(group).map({ record[$0 + 1] }) != mark else { return nil }
+        return recordForWorker(on: group, at: LogIndex(mark))
     }
 
     private func add(_ group: GroupID, _ index: LogIndex) {

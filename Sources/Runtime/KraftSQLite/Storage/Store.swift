@@ -314,6 +314,23 @@ final class Store {
         return result
     }
 
+    /// Runs commands with `isAttempt` in a savepoint, and rolls them back unless `body` keeps them.
+    func attempt<Value>(_ body: () throws -> (value: Value, isKept: Bool)) throws -> Value {
+        try setKeyTriggers(true)
+        try prepareForRollbacks()
+        let changeCount: Int = connection.restrictions.changes.keys.count
+        let written: WrittenRows = connection.restrictions.written
+        try db.execute("SAVEPOINT attempt")
+        let (value, isKept): (Value, Bool) = try body()
+        if !isKept {
+            try db.execute("ROLLBACK TO attempt")
+            connection.restrictions.written = written
+            connection.restrictions.changes.undo(after: changeCount)
+        }
+        try db.execute("RELEASE attempt")
+        return value
+    }
+
     /// Runs code of the model. Throws errors of the disk or of memory, even if the model has caught
     /// them.
     func run<Value>(

@@ -18,7 +18,7 @@ struct WrittenRows {
     /// The written rows minus the deleted ones. `REPLACE` and an upsert give the same sum.
     private var gross: UInt64 = 0
     /// Also minus the overwritten rows. One `UPDATE` and two give the same sum.
-    private var net: UInt64 = 0
+    private(set) var net: UInt64 = 0
 
     init(since: LogIndex? = .zero) { self.since = since }
 

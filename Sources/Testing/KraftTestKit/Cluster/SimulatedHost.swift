@@ -225,6 +225,8 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
         offload(for: box, deadline: deadline, work, then: then)
     }
 
+    func trialRunner(for slot: GroupSlot) -> TrialRunner? { { $0() } }
+
     func persistIfLarge(_ slot: GroupSlot) -> Bool { true }
 
     // MARK: Replicas

@@ -11,6 +11,11 @@ import RaftCore
 extension Engine {
     // MARK: Proposing
 
+    /// Whether the state machine would get a command with this tag, if it were the next entry here.
+    package func wouldExecute(_ tag: SessionTag, in slot: GroupSlot) -> Bool {
+        groups[slot].sessions?.table.expectedFate(of: tag) ?? .new == .new
+    }
+
     /// Like `propose`, but within a session of the group. Of all entries with this tag, only one
     /// takes effect. The other entries get the same reply and index.
     ///

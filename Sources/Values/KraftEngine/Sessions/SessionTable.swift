@@ -232,9 +232,16 @@ struct SessionTable: Sendable {
     /// Decides what to do with a command, and counts it as a use of its session. A new command
     /// changes nothing else yet, because it may still be refused and retried.
     mutating func fate(of tag: SessionTag) -> Fate {
+        if BriefSessions.Command(tag) == nil, let index = position(of: tag.session) {
+            sessions[index].lastUse = clock
+        }
+        return expectedFate(of: tag)
+    }
+
+    /// Like `fate`, and changes nothing.
+    func expectedFate(of tag: SessionTag) -> Fate {
         if let command = BriefSessions.Command(tag) { return brief?.fate(of: command) ?? .new }
         guard let index = position(of: tag.session) else { return .expired }
-        sessions[index].lastUse = clock
         return sessions[index].fate(of: tag.sequence, fingerprint: tag.fingerprint)
     }
 

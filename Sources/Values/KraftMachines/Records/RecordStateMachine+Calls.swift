@@ -8,10 +8,28 @@ extension RecordStateMachine {
     /// - Returns: The reply of `apply`.
     /// - Throws: What `apply` throws, or `badRequest` if the command uses another partition than its own.
     ///   Without a partition key, it may use only its own key, and those with the same `{tag}` or position.
+    ///   It also throws `badRequest` if two runs of the command on copies of the records have different results.
     ///   The records stay as they were then.
     public mutating func applyInPartition(
         _ command: Command, at context: ApplyContext = ApplyContext(index: LogIndex(1))
     ) throws -> Reply {
+        var context: ApplyContext = context
+        // The commands of a test may all have one index, and must still get different ids.
+        withRecords {
+            RecordStorage.makeUnique(&$0)
+            $0.testCount += 1
+            context.origin = $0.testCount
+        }
+        if Self.partitionKey.fault == nil, let bytes = ByteWriter.bytes(of: command),
+            let finding = trial(of: [bytes], at: context, storingAs: nil, mayRepeat: { true })
+        {
+            throw KraftError(.badRequest, finding.reason(naming: Self.words(for: command)))
+        }
+        return try applyInScope(command, at: context.beginning(run: 0))
+    }
+
+    private mutating func applyInScope(_ command: Command, at context: ApplyContext) throws -> Reply
+    {
         let log = RecordUndoLog()
         defer { log.end() }
         log.audit(try Self.ownershipWithoutGroup())
@@ -84,7 +102,7 @@ extension RecordStateMachine {
                 return replies.stop()
             }
             if let due = nextDeadline, due <= context.time { advance(at: context) }
-            do { replies.append(try applyInPartition(command, at: context)) } catch {
+            do { replies.append(try applyInScope(command, at: context)) } catch {
                 replies.refuse(thrown: error)
             }
         }

@@ -35,6 +35,8 @@ final class RecordStorage: @unchecked Sendable {
     /// Whether commands have run without `ObjectLoans`, so that an object may have changed since its
     /// record was hashed. Copies and parts inherit it.
     @exclusivity(unchecked) var mayHaveStaleHashes: Bool = false
+    /// The calls of `applyInPartition`. Copies inherit it.
+    var testCount: UInt64 = 0
 
     init(_ tree: consuming RecordTree, unreadable: UnreadableRecords = UnreadableRecords()) {
         self.tree = tree
@@ -57,6 +59,7 @@ final class RecordStorage: @unchecked Sendable {
         (copy.watch, copy.tracker) = (watch, tracker)
         copy.isWatched = isWatched
         copy.mayHaveStaleHashes = mayHaveStaleHashes
+        copy.testCount = testCount
         return copy
     }
 

@@ -43,6 +43,14 @@ protocol KeyStorage<Machine>: AnyObject, Sendable {
         _ command: [UInt8], at context: ApplyContext, in machine: Machine, _ state: KeyedGroupState
     ) -> KeySet?
 
+    /// Runs encoded commands twice without an effect. Nil if the results agree, or the storage can't do that.
+    ///
+    /// - Parameter mayRepeat: Is asked before a second run. False ends the trial.
+    func trial(
+        of commands: [[UInt8]], at context: ApplyContext, in machine: Machine,
+        _ state: KeyedGroupState, mayRepeat: () -> Bool
+    ) -> TrialFinding?
+
     // MARK: Queries
 
     /// Whether a `FootprintRecorder` sees which keys a query without a key uses.

@@ -39,7 +39,8 @@ extension KeyedStateMachine {
             // It stays nil if the command has used another key.
             var isRefusal: Bool?
             let isValid: Bool = Self.withCommand(of: step) { command in
-                guard let reply = applyInTransaction(command, at: context) else { return }
+                let own: ApplyContext = context.beginning(run: UInt64(index))
+                guard let reply = applyInTransaction(command, at: own) else { return }
                 reply.encode(into: &writer)
                 isRefusal = Self.isRefusal(reply)
             }

@@ -19,6 +19,12 @@ final class PlainKeyStorage<Machine: KeyedStateMachine>: KeyStorage {
         preconditionFailure("\(Machine.typeName) has no feed")
     }
 
+    /// The machine may be a class, whose state can't be copied cheaply.
+    func trial(
+        of commands: [[UInt8]], at context: ApplyContext, in machine: Machine,
+        _ state: KeyedGroupState, mayRepeat: () -> Bool
+    ) -> TrialFinding? { nil }
+
     func advance(_ machine: inout Machine, at context: ApplyContext) {
         machine.advance(at: context)
     }

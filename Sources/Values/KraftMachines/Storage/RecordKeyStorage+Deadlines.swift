@@ -52,7 +52,7 @@ extension RecordKeyStorage {
         group.state.admission.deferredAdvance = nil
         audit.begin(nil)
         audit.startRecording(besides: nil)
-        group.machine.advance(at: context.at(group.state.stage))
+        group.machine.advance(at: context.at(group.state.stage).beginningAdvance())
         audit.stopRecording()
         if let probes = probes(of: group.machine, log) {
             audit.recorder.pointee.footprint?.noteProbes(probes)

@@ -178,9 +178,12 @@ extension RecordKeyStorage {
         key.withUnsafeBytes { ownKey in
             audit.startRecording(besides: ownKey)
             defer { audit.stopRecording() }
+            // One entry may let many records expire, and one record several times.
+            let own: ApplyContext = context.at(state.stage)
+                .beginning(run: StableHash.xxh3(ownKey, seed: due.milliseconds))
             do {
                 try withUnsafeMutablePointer(to: &machine) {
-                    try expiry?.type.expire(key, in: $0, at: context.at(state.stage))
+                    try expiry?.type.expire(key, in: $0, at: own)
                 }
             } catch { refusal = "it throws \(error)" }
         }

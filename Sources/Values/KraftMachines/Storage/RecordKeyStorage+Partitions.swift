@@ -11,9 +11,7 @@ extension RecordKeyStorage {
         _ state: inout KeyedGroupState
     ) throws(TransactionReply) -> TransactionResult {
         let original: RecordStorage = machine.records.storage
-        var copy: Machine = machine
-        // These records have no tracker, so feeds hear nothing of the attempt.
-        copy.records = Records(RecordStorage(original.tree.copy(), unreadable: original.unreadable))
+        var copy: Machine = machine.detached()
 
         let log = RecordUndoLog()
         log.audit(
@@ -70,7 +68,8 @@ extension RecordStateMachine {
                 .refused(.step(index, reply: TransactionMark.reply(for: reason)))
             }
             let result: Result<Reply, any Error>
-            do { result = try run(command, at: context, judgedBy: log) } catch {
+            let own: ApplyContext = context.beginning(run: UInt64(index))
+            do { result = try run(command, at: own, judgedBy: log) } catch {
                 guard case .refused(let reason) = error else { throw .locked }
                 throw refusal(CommandRefusal(reason))
             }

@@ -1,18 +1,23 @@
 import KraftRouting
 
-/// Finds the keys of a command before it is proposed, by running it on a copy of the records.
+/// Runs a command on a copy of the records before it is proposed, to find its keys or to compare two runs.
 extension RecordKeyStorage {
+    func trial(
+        of commands: [[UInt8]], at context: ApplyContext, in machine: Machine,
+        _ state: KeyedGroupState, mayRepeat: () -> Bool
+    ) -> TrialFinding? {
+        machine.trial(
+            of: commands, at: context.at(state.stage), storingAs: target(at: state.program.step),
+            mayRepeat: mayRepeat)
+    }
+
     func rehearse(
         _ command: [UInt8], at context: ApplyContext, in machine: Machine, _ state: KeyedGroupState
     ) -> KeySet? {
         guard !Machine.traits.isObject,
             let decoded = ByteReader.value(Machine.Command.self, of: command, as: .command)
         else { return nil }
-        let original: RecordStorage = machine.records.storage
-        var copy: Machine = machine
-        // These records have no tracker, so feeds hear nothing of the run.
-        copy.records = Records(RecordStorage(original.tree.copy(), unreadable: original.unreadable))
-
+        var copy: Machine = machine.detached()
         let log = RecordUndoLog()
         defer { log.end() }
         log.audit(KeyOwnership(allKeysOf: Machine.self))

@@ -102,7 +102,8 @@ extension RecordKeyStorage {
         var copy: Machine = machine
         copy.records = Records(shortcut.scratch.storage.take() ?? .empty)
         defer { shortcut.scratch.storage = copy.records.storage }
-        for (key, bytes) in shortcut.commands {
+        for (index, (key, bytes)) in shortcut.commands.enumerated() {
+            let context: ApplyContext = context.beginning(run: UInt64(index))
             let hasRun: Bool = Machine.withCommand(in: bytes) { command in
                 let named: Machine.CommandKey = Machine.key(of: command)
                 guard named.withKeyBytes({ isSame($0, key) }),

@@ -85,6 +85,10 @@ package protocol RelationalStateMachine: AnyObject, KeyedStateMachine, CustomFin
     func execute(_ steps: [Transaction.Step], at context: ApplyContext, isKept: () -> Bool)
         -> Result<[[UInt8]], TransactionReply>
 
+    /// See `KeyStorage.trial`.
+    func trial(of commands: [[UInt8]], at context: ApplyContext, mayRepeat: () -> Bool)
+        -> TrialFinding?
+
     /// The keys that commands of the last `execute` have written besides their own, in ascending order.
     /// Only a partition key allows any.
     var furtherWrites: [[UInt8]] { get }

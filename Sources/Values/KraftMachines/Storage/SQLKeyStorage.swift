@@ -7,7 +7,8 @@ import RaftCore
 /// A lock has the time of the attempt (8 bytes), and the key's commands as blobs. Its version is the
 /// attempt's index. A command that has read other keys could do something else at its second run. So
 /// one patch of the rows then replaces the key's commands. With a partition key, a command may
-/// also write other keys. Each of those gets a lock with a patch too.
+/// also write other keys. Each of those gets a lock with a patch too. If the commands have made ids or drawn
+/// numbers, a `DrawSource` precedes each.
 final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
     // MARK: Commands and queries
 
@@ -25,6 +26,11 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
     }
 
     func audit(of machine: Machine) -> KeyAudit? { machine.audit }
+
+    func trial(
+        of commands: [[UInt8]], at context: ApplyContext, in machine: Machine,
+        _ state: KeyedGroupState, mayRepeat: () -> Bool
+    ) -> TrialFinding? { machine.trial(of: commands, at: context, mayRepeat: mayRepeat) }
 
     func advance(_ machine: inout Machine, at context: ApplyContext) {
         machine.advance(at: context)
@@ -49,8 +55,10 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
         _ state: inout KeyedGroupState
     ) -> Result<TransactionResult, TransactionReply> {
         do throws(TransactionReply) {
+            let drawCount: UInt64 = Draws.total
             let replies: [[UInt8]] =
                 try execute(share, at: context, isKept: { false }, in: machine, &state).get()
+            let hasDrawn: Bool = Draws.total != drawCount
             let further: [KeyBytes] = try furtherWrites(of: machine)
             let patches = try patches(for: share, and: further, at: context, in: machine, &state)
             let keys: [KeyBytes] =
@@ -58,7 +66,10 @@ final class SQLKeyStorage<Machine: RelationalStateMachine>: KeyStorage {
             let changes: [TransactionResult.Change] = keys.map { key in
                 let blobs: [[UInt8]] =
                     patches[key.bytes].map { [$0] }
-                    ?? share.steps.filter { $0.key == key }.map(\.command)
+                    ?? share.steps.indices.filter { share.steps[$0].key == key }.flatMap { index in
+                        let source = DrawSource(origin: context.origin, run: UInt64(index))
+                        return (hasDrawn ? [source.bytes] : []) + [share.steps[index].command]
+                    }
                 return TransactionResult.Change(key: key, effect: .init(blobs: blobs, at: context))
             }
             return .success(TransactionResult(changes: changes, replies: replies))
@@ -239,11 +250,44 @@ extension TransactionTable.Effect {
         return value.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
             guard let time = try? reader.read(UInt64.self) else { return false }
+            var context = ApplyContext(index: index, time: GroupTime(milliseconds: time))
             while reader.remaining > 0 {
                 guard let blob = try? reader.readBlob() else { return false }
-                visit(blob, ApplyContext(index: index, time: GroupTime(milliseconds: time)))
+                if let source = DrawSource(blob) {
+                    context.origin = source.origin
+                    context = context.beginning(run: source.run)
+                } else {
+                    visit(blob, context)
+                }
             }
             return true
         }
+    }
+}
+
+/// What a command needs to get the same ids again at its commit, which may be in another group.
+///
+/// It is encoded like the start of a patch with an impossible number of rows, and then has its two numbers.
+private struct DrawSource {
+    let origin: UInt64
+    let run: UInt64
+
+    var bytes: [UInt8] {
+        var writer = ByteWriter()
+        TransactionMark.write(to: &writer)
+        writer.write(UInt32.max)
+        writer.write(origin)
+        writer.write(run)
+        return writer.bytes
+    }
+}
+
+extension DrawSource {
+    init?(_ bytes: UnsafeRawBufferPointer) {
+        var reader = ByteReader(bytes)
+        guard reader.skipTransactionMark(), (try? reader.read(UInt32.self)) == .max,
+            let origin = try? reader.read(UInt64.self), let run = try? reader.read(UInt64.self)
+        else { return nil }
+        self.init(origin: origin, run: run)
     }
 }

@@ -75,15 +75,7 @@ extension KeyedStateMachine {
         do {
             let tag = TransactionCommand.Tag(rawValue: try reader.read())
             guard tag == .prepare || tag == .decide || tag == .finish else { return false }
-            _ = try reader.readTransactionID()
-            if tag == .finish {
-                _ = try reader.readFlag()
-            } else {
-                _ = (try reader.read(UInt64.self), try reader.readKeyInPlace())
-            }
-            for _ in 0..<(tag == .prepare ? 0 : try reader.read(UInt16.self)) {
-                _ = try reader.readKeyInPlace()
-            }
+            try reader.skipHead(after: tag)
             if tag == .finish { return reader.remaining == 0 }
             var closureKey: UnsafeRawBufferPointer?
             return try EncodedShare.visit(&reader, closureKey: &closureKey) { named, bytes in
@@ -93,7 +85,40 @@ extension KeyedStateMachine {
     }
 }
 
+extension TransactionCommand {
+    /// Visits the program's commands in an encoded step, without a copy. A malformed step may have some.
+    package static func visitCommands(
+        in step: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
+    ) {
+        var reader = ByteReader(step)
+        do {
+            let tag = Tag(rawValue: try reader.read())
+            guard tag == .atomic || tag == .prepare || tag == .decide else { return }
+            if tag != .atomic { try reader.skipHead(after: tag) }
+            // A program's keys have no conditions.
+            guard try reader.read(UInt16.self) == 0 else { return }
+            for _ in 0..<(try reader.read(UInt16.self) & 0x7FFF) {
+                _ = try reader.readKeyInPlace()
+                let command: UnsafeRawBufferPointer = try reader.readBlob()
+                if !TransactionMark.begins(command) { body(command) }
+            }
+        } catch {}
+    }
+}
+
 extension ByteReader {
+    /// Skips all that precedes the share of a `prepare` or a `decide`, or the whole of a `finish`.
+    @inline(__always)
+    fileprivate mutating func skipHead(after tag: TransactionCommand.Tag?) throws(Malformed) {
+        _ = try readTransactionID()
+        if tag == .finish {
+            _ = try readFlag()
+        } else {
+            _ = (try read(UInt64.self), try readKeyInPlace())
+        }
+        for _ in 0..<(tag == .prepare ? 0 : try read(UInt16.self)) { _ = try readKeyInPlace() }
+    }
+
     /// Like `readKey`, without a copy.
     @inline(__always)
     mutating func readKeyInPlace() throws(Malformed) -> UnsafeRawBufferPointer {

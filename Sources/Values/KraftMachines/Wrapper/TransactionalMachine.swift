@@ -127,6 +127,28 @@ extension TransactionalMachine: SplittableStateMachine {
         storage.rehearse(command, at: context, in: machine, state)?.lies(within: prefixes) ?? true
     }
 
+    /// Runs a command, or the commands of a step, twice without an effect. Nil if the results agree, and also if
+    /// the entry would meet another state than the present one.
+    package func trial(of entry: [UInt8], at context: ApplyContext, mayRepeat: () -> Bool)
+        -> TrialFinding?
+    {
+        guard !state.admission.mayHoldBackCommands, nextDeadline ?? .never > context.time else {
+            return nil
+        }
+        var commands: [[UInt8]] = [entry]
+        if entry.withUnsafeBytes(TransactionMark.begins) {
+            guard let step = entry.withUnsafeBytes(Machine.step(in:)), let share = step.share else {
+                return nil
+            }
+            // The commands have run already if this step is a repetition.
+            if case .decide(let head, _, _) = step, transactions.decision(on: head.id) != nil {
+                return nil
+            }
+            commands = share.steps.filter { !$0.isRead }.map(\.command)
+        }
+        return storage.trial(of: commands, at: context, in: machine, state, mayRepeat: mayRepeat)
+    }
+
     /// Whether these bytes are a command that must wait.
     func mustWait(command bytes: UnsafeRawBufferPointer) -> Bool {
         state.admission.mayHoldBackCommands && Machine.withCommand(in: bytes) { mustWait($0) }
@@ -163,6 +185,6 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package mutating func advance(at context: ApplyContext) {
         state.admission.deferredAdvance = nil
-        storage.advance(&machine, at: context.at(state.stage))
+        storage.advance(&machine, at: context.at(state.stage).beginningAdvance())
     }
 }

@@ -33,7 +33,8 @@ struct Cells<Function: KeyPositioning & Sendable>: RecordStateMachine, KeyPositi
             records[write.key]?.together = []
             return true
         }
-        if records[write.key]?.number != write.number {
+        // A trial has no origin, and no effect.
+        if context.origin != 0, records[write.key]?.number != write.number {
             history.changes[write.key, default: [:]][context.index.rawValue] = .some(write.number)
         }
         records[write.key] = write.number.map { Cell(number: $0) }
