@@ -197,12 +197,31 @@ private final class LayoutRun: @unchecked Sendable {
         guard case .setDeadline = command.steps.first, goesOn else { return }
         // A command comes after the deadlines that are due.
         await cluster.sleep(for: .milliseconds(100))
+        // A group's clock stands still while it is ahead of its leader's, after a move or an election.
+        for _ in 0..<30 where reference.overdueKey == nil && isPending(deadline: command.id) {
+            await cluster.sleep(for: .milliseconds(100))
+        }
         await compare("deadlines", .command(Script(id: 0, key: command.key)))
         guard let key = reference.overdueKey, goesOn else { return }
         await compare(
             "queries", .query(Script(id: 0, key: key, steps: [.read(key)]), .linearizable))
         await compare(
             "failed expiries", .command(Script(id: 0, key: key, steps: [.write(key, nil)])))
+    }
+
+    /// Whether there is a group in which no replica has run the deadline yet.
+    private func isPending(deadline id: Int) -> Bool {
+        cluster.simulation.groupNames.contains { group in
+            let replicas: [[Int]] = cluster.nodes.compactMap { node in
+                guard let replica = cluster.simulation.machine(of: group.string, on: node)
+                else {
+                    return nil
+                }
+                return program.first.machine.pendingDeadlines(in: replica)
+                    ?? program.next?.machine.pendingDeadlines(in: replica)
+            }
+            return !replicas.isEmpty && replicas.allSatisfy { $0.contains(id) }
+        }
     }
 
     /// A node whose first version has linked keys would refuse that version at a restart.

@@ -36,6 +36,11 @@ extension ScriptedMachine {
         }
     }
 
+    /// Nil unless the replica has this machine.
+    static func pendingDeadlines(in replica: AnyMachine) -> [Int]? {
+        replica.value(as: TransactionalMachine<Self>.self)?.machine.pendingDeadlines
+    }
+
     /// Makes a call as a program with this machine does.
     static func replies(to call: ScriptCall, in loop: LoopKeyspace) async throws -> [Observations] {
         let (keyspace, timeout): (Keyspace<Self>, Duration) = (
